@@ -40,10 +40,9 @@ impl<'a> Target<'a> {
 
     /// Its pods, but for those that are about to go or have ended.
     pub(super) fn pods(&self, world: &'a World) -> Vec<&'a Entry> {
-        let pods = world.in_namespace(Resource::PODS, &self.entry.reference.namespace);
-        let is_ours = |pod: &&Entry| !pod.is_deleting() && self.selector.matches(&pod.meta().labels);
-        let runs = |pod: &&Entry| pod.facts.pod().is_some_and(|facts| !facts.phase.is_final());
-        pods.filter(is_ours).filter(runs).collect()
+        let mut pods = world.pods_selected(&self.entry.reference.namespace, &self.selector);
+        pods.retain(|pod| !pod.is_deleting() && pod.facts.pod().is_some_and(|facts| !facts.phase.is_final()));
+        pods
     }
 
     /// How many of them are ready.

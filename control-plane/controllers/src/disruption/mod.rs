@@ -45,11 +45,8 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
     match change.object.resource {
         Resource::BUDGETS if change.after.is_some() => drop(keys.insert(key(change.object))),
         Resource::PODS => {
-            for pod in change.sides() {
-                let budgets = world.in_namespace(Resource::BUDGETS, &pod.reference.namespace);
-                let own = budgets.filter(|budget| budget.facts.chooses(&pod.meta().labels));
-                keys.extend(own.map(|budget| key(&budget.reference)));
-            }
+            let budgets = change.sides().flat_map(|pod| world.selecting(Resource::BUDGETS, pod));
+            keys.extend(budgets.map(|budget| key(&budget.reference)));
             keys.extend(change.after.filter(|pod| stale::is_to_go(pod)).map(|pod| key(&pod.reference)));
         }
         _ => {}

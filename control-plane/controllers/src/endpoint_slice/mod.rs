@@ -56,8 +56,7 @@ fn key(service: ObjectRef) -> Key {
 
 /// The Services that select a pod.
 pub(crate) fn services_of_pod<'a>(world: &'a World, pod: &'a Entry) -> impl Iterator<Item = &'a ObjectRef> {
-    let services = world.in_namespace(Resource::SERVICES, &pod.reference.namespace);
-    services.filter(move |service| service.facts.chooses(&pod.meta().labels)).map(|service| &service.reference)
+    world.selecting(Resource::SERVICES, pod).map(|service| &service.reference)
 }
 
 /// The Service a slice of ours belongs to.

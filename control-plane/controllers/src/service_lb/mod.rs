@@ -75,12 +75,9 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 
 /// Whether the pod may be behind a Service that only nodes with endpoints answer for.
 fn leads(world: &World, change: &Transition<'_>) -> bool {
-    let mut services = world.in_namespace(Resource::SERVICES, &change.object.namespace);
-    services.any(|service| {
-        change.sides().any(|pod| service.facts.chooses(&pod.meta().labels))
-            && may_be_balanced(service)
-            && service.object.service().is_some_and(|facts| is_local(&facts.spec))
-    })
+    let mut services = change.sides().flat_map(|pod| world.selecting(Resource::SERVICES, pod));
+    services
+        .any(|service| may_be_balanced(service) && service.object.service().is_some_and(|facts| is_local(&facts.spec)))
 }
 
 /// Whether it has the type or the addresses of a load balancer, or a node that answered for them.

@@ -41,9 +41,7 @@ impl Workloads {
             keys.extend(owner.map(|owner| self.key(&owner.reference)));
             return;
         }
-        let all = world.in_namespace(self.resource, &owned.reference.namespace);
-        let selects = |entry: &&Entry| entry.facts.selector().is_some_and(|s| s.matches(&owned.meta().labels));
-        keys.extend(all.filter(selects).map(|entry| self.key(&entry.reference)));
+        keys.extend(world.selecting(self.resource, owned).map(|entry| self.key(&entry.reference)));
     }
 }
 

@@ -211,6 +211,11 @@ impl Facts {
         if let Self::Chooser(selector) = self { selector.as_deref() } else { None }
     }
 
+    /// What a workload, a Service or a PodDisruptionBudget selects.
+    pub(super) fn any_selector(&self) -> Option<&LabelSelector> {
+        self.selector().or(self.chooser())
+    }
+
     /// Whether a Service or a PodDisruptionBudget is about pods with these labels.
     pub fn chooses(&self, labels: &StringMap) -> bool {
         self.chooser().is_some_and(|selector| selector.matches(labels))

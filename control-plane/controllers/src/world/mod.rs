@@ -3,12 +3,14 @@
 //! Objects share their bytes with the watch cache. Beside them stand the few facts that are asked for often, parsed
 //! once when the object changes. Indexes follow each change; none is ever rebuilt.
 
+mod buckets;
 mod ended;
 mod entry;
 mod facts;
 mod gateway;
 mod index;
 mod ingress;
+mod labels;
 mod metrics;
 mod storage;
 mod taints;
@@ -22,7 +24,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Taint;
 use xebec_api::family::Cidrs;
-use xebec_api::{Catalogue, Object, ObjectError};
+use xebec_api::{Catalogue, LabelSelector, Object, ObjectError};
 
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
@@ -157,9 +159,6 @@ impl World {
             self.index.insert(&entry);
             self.objects.insert(change.object.clone(), entry);
         }
-        let after = self.objects.get(&change.object);
-        let chosen = [before.as_ref(), after].map(|entry| entry.and_then(|entry| entry.facts.chooser()));
-        self.index.choose(&change.object, chosen, &self.objects);
         self.note_definition(&change.object);
         self.revision = self.revision.max(change.revision);
         self.note_nodes(&change.object, before.as_deref(), now);
@@ -285,8 +284,11 @@ impl World {
     }
 
     /// The objects of a resource in a namespace, by name.
-    pub fn in_namespace<'a>(&'a self, resource: Resource, namespace: &'a str) -> impl Iterator<Item = &'a Entry> {
-        in_namespace(&self.objects, resource, namespace).map(|entry| &**entry)
+    pub fn in_namespace<'a>(&'a self, resource: Resource, namespace: &str) -> impl Iterator<Item = &'a Entry> {
+        let first = ObjectRef::new(resource, namespace, "");
+        let from = self.objects.range((Bound::Included(first), Bound::Unbounded));
+        from.take_while(move |(object, _)| object.resource == resource && &*object.namespace == namespace)
+            .map(|(_, entry)| &**entry)
     }
 
     /// The objects that name this uid as an owner.
@@ -316,7 +318,25 @@ impl World {
 
     /// The pods that a Service or a PodDisruptionBudget is about.
     pub fn pods_of<'a>(&'a self, chooser: &ObjectRef) -> impl Iterator<Item = &'a Entry> {
-        self.index.pods_of(chooser)
+        let chooser = self.get(chooser).and_then(|entry| Some((&entry.reference.namespace, entry.facts.chooser()?)));
+        chooser.map(|(namespace, selector)| self.pods_selected(namespace, selector)).unwrap_or_default().into_iter()
+    }
+
+    /// The pods of a namespace that a selector means, by name.
+    pub fn pods_selected<'a>(&'a self, namespace: &str, selector: &LabelSelector) -> Vec<&'a Entry> {
+        let all = || self.in_namespace(Resource::PODS, namespace).collect();
+        let mut pods = self.index.labels.pods(namespace, selector).unwrap_or_else(all);
+        pods.retain(|pod| &*pod.reference.namespace == namespace && selector.matches(&pod.meta().labels));
+        pods.sort_by_key(|pod| &pod.reference.name);
+        pods
+    }
+
+    /// The Services, budgets or workloads of a resource whose selectors mean this object.
+    pub fn selecting<'a>(&'a self, resource: Resource, selected: &'a Entry) -> impl Iterator<Item = &'a Entry> {
+        self.index.labels.selecting(resource, selected).filter(|entry| {
+            entry.reference.namespace == selected.reference.namespace
+                && entry.facts.any_selector().is_some_and(|selector| selector.matches(&selected.meta().labels))
+        })
     }
 
     /// The volumes that are for the claim of this name.
@@ -423,15 +443,4 @@ impl World {
         };
         self.index.ready_nodes() == 1 && ready(change.after) && !ready(change.before)
     }
-}
-
-fn in_namespace<'a>(
-    objects: &'a BTreeMap<ObjectRef, Arc<Entry>>,
-    resource: Resource,
-    namespace: &'a str,
-) -> impl Iterator<Item = &'a Arc<Entry>> {
-    let first = ObjectRef::new(resource, namespace, "");
-    let from = objects.range((Bound::Included(first), Bound::Unbounded));
-    from.take_while(move |(object, _)| object.resource == resource && &*object.namespace == namespace)
-        .map(|(_, entry)| entry)
 }
