@@ -173,10 +173,11 @@ impl fmt::Display for AddressRange {
     }
 }
 
+/// Its ports, without their protocol.
 impl fmt::Display for PortRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let PortRange { protocol, first, last } = self;
-        if first == last { write!(f, "{protocol} . {first}") } else { write!(f, "{protocol} . {first}-{last}") }
+        let PortRange { first, last, .. } = self;
+        if first == last { write!(f, "{first}") } else { write!(f, "{first}-{last}") }
     }
 }
 

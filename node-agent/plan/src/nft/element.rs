@@ -165,7 +165,9 @@ impl Element {
             Element::OutsideService { .. } => "outside-services",
             Element::OutsidePort { .. } => "outside-ports",
             Element::Guarded { .. } => "guarded",
-            Element::Source { .. } => "sources",
+            Element::Source { protocol: Protocol::Tcp, .. } => "tcp-sources",
+            Element::Source { protocol: Protocol::Udp, .. } => "udp-sources",
+            Element::Source { protocol: Protocol::Sctp, .. } => "sctp-sources",
             Element::Endpoint { .. } => "endpoints",
             Element::NodeEndpoint { .. } => "node-endpoints",
             Element::Choice { vip: Some(_), .. } => "choices",
@@ -185,7 +187,7 @@ impl Element {
             Element::Service { vip, protocol, port, .. }
             | Element::OutsideService { vip, protocol, port, .. }
             | Element::Guarded { vip, protocol, port } => format!("{vip} . {protocol} . {port}"),
-            Element::Source { vip, protocol, port, clients } => format!("{vip} . {protocol} . {port} . {clients}"),
+            Element::Source { vip, port, clients, .. } => format!("{vip} . {port} . {clients}"),
             Element::NodePort { protocol, port, .. }
             | Element::OutsidePort { protocol, port, .. }
             | Element::RejectedPort { protocol, port } => format!("{protocol} . {port}"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ipnetwork::IpNetwork;
 use xebec_api::family::Family;
 
-use super::{MARK_BASE, OUTSIDE, TABLE};
+use super::{MARK_BASE, OUTSIDE, Protocol, TABLE};
 
 /// The networks that the fixed rules speak of, of one family.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,10 +59,6 @@ const SERVICES: &str = "	map services {
 	set guarded {
 		type ipv4_addr . inet_proto . inet_service
 	}
-	set sources {
-		type ipv4_addr . inet_proto . inet_service . ipv4_addr
-		flags interval
-	}
 ";
 /// What leads to nobody, and who may talk to itself. Where this node's own ports lead, at all of its addresses and at one; and whose clients
 /// keep their addresses.
@@ -105,6 +101,21 @@ fn affinity(family: Family) -> String {
     )
 }
 
+/// Who may go to what is guarded; all others are dropped.
+fn sources() -> String {
+    let set = |protocol| {
+        format!(
+            "\tset {protocol}-sources {{\n\t\ttype ipv4_addr . inet_service . ipv4_addr\n\t\tflags interval\n\t}}\n"
+        )
+    };
+    let rule = |protocol| format!("\t\tip daddr . {protocol} dport . ip saddr @{protocol}-sources return\n");
+    format!(
+        "{}\tchain sources {{\n{}\t\tdrop\n\t}}\n",
+        Protocol::ALL.map(set).concat(),
+        Protocol::ALL.map(rule).concat()
+    )
+}
+
 /// Replaces the table by one without services. Followed by elements in the same transaction, nobody sees it empty.
 ///
 /// Masqueraded are: an endpoint that talks to itself through its service, since the answer would not pass this node's
@@ -120,19 +131,19 @@ fn affinity(family: Family) -> String {
 /// goes from there to a pod has no address that a pod could answer, and takes one of the node's.
 pub fn base(networks: &Networks) -> String {
     let (Networks { cluster, services }, outside) = (networks, MARK_BASE + OUTSIDE);
-    let (affinity, services) = (affinity(Family::of(cluster.ip())), any_of(services));
+    let (affinity, sources, services) = (affinity(Family::of(cluster.ip())), sources(), any_of(services));
     format!(
         r#"table ip {TABLE}
 delete table ip {TABLE}
 table ip {TABLE} {{
-{SERVICES}{affinity}{HOST_PORTS}	chain loopback {{
+{SERVICES}{affinity}{HOST_PORTS}{sources}	chain loopback {{
 		type filter hook prerouting priority -300; policy accept;
 		iifname != "lo" ip saddr 127.0.0.0/8 drop
 		iifname != "lo" ip daddr 127.0.0.0/8 drop
 	}}
 	chain guard {{
 		type filter hook prerouting priority -110; policy accept;
-		ip daddr . meta l4proto . th dport @guarded ip daddr . meta l4proto . th dport . ip saddr != @sources drop
+		ip daddr . meta l4proto . th dport @guarded jump sources
 	}}
 	chain from-outside {{
 		ip daddr . meta l4proto . th dport vmap @outside-services

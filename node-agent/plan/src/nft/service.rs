@@ -158,6 +158,10 @@ pub enum Protocol {
 }
 
 impl Protocol {
+    /// Each has sets of its own where these have ranges. For `meta l4proto` in the key of such a set, nft 1.0.6 asks the kernel to turn
+    /// the byte order of one byte, which Linux 7.3 refuses.
+    pub(crate) const ALL: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
+
     /// By its name in the API, where an empty one means TCP.
     pub fn parse(name: &str) -> Option<Protocol> {
         match name {

@@ -401,7 +401,10 @@ fn sources_of_one_family_let_nobody_of_the_other_in() {
     (web.external, web.balancer) = (BTreeSet::from([address]), BTreeSet::from([address]));
     web.sources = vec![AddressRange { first: "192.0.2.0".parse().unwrap(), last: "192.0.2.9".parse().unwrap() }];
     let script = rules_v6().update([(&name("web"), Some(&web))]).script();
-    assert!(script.contains("guarded { 2001:db8::7 . tcp . 80 }") && !script.contains(" sources "), "{script}");
+    assert!(
+        script.contains("guarded { 2001:db8::7 . tcp . 80 }") && !script.contains("add element ip6 xebec tcp-sources "),
+        "{script}"
+    );
 }
 
 #[test]

@@ -48,10 +48,11 @@ impl PolicyRules {
 
     /// The ways in which a port is recognised, whoever the peer is.
     fn ports(&mut self, direction: Direction, sets: &str, ports: &Ports) -> Vec<String> {
-        let mut ways = Vec::new();
-        if !ports.ranges.is_empty() {
-            ways.push(format!("meta l4proto . th dport {{ {} }} ", list(&ports.ranges)));
-        }
+        let way = |protocol: Protocol| {
+            let ranges: Vec<_> = ports.ranges.iter().filter(|range| range.protocol == protocol).collect();
+            (!ranges.is_empty()).then(|| format!("{protocol} dport {{ {} }} ", list(&ranges)))
+        };
+        let mut ways: Vec<String> = Protocol::ALL.into_iter().filter_map(way).collect();
         if ports.names.is_empty() {
             return ways;
         }

@@ -57,7 +57,7 @@ fn pods_with_the_same_policies_share_a_chain_and_peers_are_elements() {
             add element in-1-0 { 10.42.2.1 }
             add element receivers { a : goto to-2, b : goto to-2 }
             add element themselves { a . a, b . b }
-            add rule in-1 ip saddr @in-1-0 meta l4proto . th dport { tcp . 80 } accept
+            add rule in-1 ip saddr @in-1-0 tcp dport { 80 } accept
             add rule to-2 iifname . oifname @themselves accept
             add rule to-2 jump in-1
             add rule to-2 goto refuse
@@ -158,7 +158,7 @@ fn rules_of_the_clusters_policies_stand_where_they_end_the_tier() {
             add element receivers { a : goto to-2 }
             add element themselves { a . a }
             add rule to-2 jump to-2-admin
-            add rule to-2-admin ip saddr @in-1-0 meta l4proto . th dport { tcp . 80 } goto refuse
+            add rule to-2-admin ip saddr @in-1-0 tcp dport { 80 } goto refuse
             add rule to-2-admin return
         "#]],
     );
