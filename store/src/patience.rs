@@ -65,15 +65,26 @@ impl Core {
 
     /// Waits for what a leader does, here or elsewhere, until the deadline, and not where nobody leads any more.
     pub(crate) async fn while_led<T>(&self, deadline: Instant, call: impl Future<Output = T>) -> Option<T> {
+        self.while_led_after(LOOK, deadline, call).await
+    }
+
+    /// The same, but for `least` whoever leads. A leader that shows itself is waited for, however slow it is.
+    pub(crate) async fn while_led_after<T>(
+        &self,
+        least: Duration,
+        deadline: Instant,
+        call: impl Future<Output = T>,
+    ) -> Option<T> {
         tokio::pin!(call);
+        let mut look = Instant::now() + least;
         loop {
-            let look = deadline.min(Instant::now() + LOOK);
-            if let Ok(done) = timeout_at(look, &mut call).await {
+            if let Ok(done) = timeout_at(look.min(deadline), &mut call).await {
                 return Some(done);
             }
-            if look == deadline || self.unled_for() >= self.election_ends() {
+            if look >= deadline || self.unled_for() >= self.election_ends() {
                 return None;
             }
+            look = Instant::now() + LOOK;
         }
     }
 }

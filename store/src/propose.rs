@@ -114,8 +114,8 @@ impl Core {
     pub(crate) async fn read_index_here(&self, deadline: Instant) -> Result<u64, StoreError> {
         let patience = deadline.saturating_duration_since(Instant::now());
         let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(patience);
-        let asked = timeout_at(deadline, self.raft.get_read_linearizer(option)).await;
-        match asked.map_err(|_| StoreError::NoQuorum)? {
+        let asked = self.while_led(deadline, self.raft.get_read_linearizer(option)).await;
+        match asked.ok_or(StoreError::NoQuorum)? {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(StoreError::NotLeader { leader: forward.leader_id })
@@ -145,7 +145,8 @@ impl Core {
     /// Waits until this member's state holds everything acknowledged before.
     pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<u64, StoreError> {
         let start = Instant::now();
-        let index = self.await_index(deadline.min(start + self.election_ends())).await;
+        let index = self.while_led_after(self.election_ends(), deadline, self.await_index(deadline)).await;
+        let index = index.unwrap_or_else(|| Err(self.unanswered()));
         self.instruments.read_index(start.elapsed(), index.is_err());
         let index = index?;
         if self.applied_state.image().applied_index() >= index {
@@ -169,7 +170,8 @@ impl Core {
                 Some(Ok(index)) => return Ok(index),
                 Some(Err(ReadIndexError::Stopped)) => return Err(stopped()),
                 Some(Err(ReadIndexError::Round)) if !patience.is_over(self) && self.pause(deadline).await => {}
-                Some(Err(_)) | None => return Err(self.too_late(false)),
+                Some(Err(_)) => return Err(self.too_late(false)),
+                None => return Err(self.unanswered()),
             }
         }
     }
@@ -241,6 +243,11 @@ impl Core {
     /// What is told to one who has waited long enough; `unsure`: something may have been done.
     fn too_late(&self, unsure: bool) -> StoreError {
         if unsure { StoreError::Timeout } else { self.require_membership().err().unwrap_or(StoreError::NoQuorum) }
+    }
+
+    /// What is told to a reader whom the leader has not answered in time. One that shows itself is slow, and has its majority.
+    fn unanswered(&self) -> StoreError {
+        self.too_late(self.presumed_leader().is_some() && self.unled_for() < self.elections.timeout())
     }
 
     /// A moment before the next attempt; false: there is no time left.

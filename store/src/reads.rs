@@ -13,6 +13,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -26,6 +27,8 @@ use crate::wal::SavedVote;
 
 /// Reads that may wait for a round; more wait to be let in, each until its deadline.
 const QUEUE: usize = 8192;
+/// How long a round waits for a leader that shows itself. It answers among the requests of its users, which may be many.
+const ROUND: Duration = Duration::from_secs(30);
 
 /// Why a round gave no index.
 #[derive(Clone, Debug)]
@@ -107,9 +110,9 @@ pub(crate) async fn serve(core: Arc<Core>, mut asked: mpsc::Receiver<Waiter>) {
     }
 }
 
-/// One that outlasts an election has failed; those who waited ask again.
+/// One whose leader has gone, or never answers, has failed; those who waited ask again.
 async fn round(core: &Core) -> Result<u64, ReadIndexError> {
-    match core.read_index(Instant::now() + core.election_ends()).await {
+    match core.read_index(Instant::now() + ROUND).await {
         Ok(index) => Ok(index),
         Err(StoreError::Stopped { .. }) => Err(ReadIndexError::Stopped),
         Err(_) => Err(ReadIndexError::Round),

@@ -1,5 +1,6 @@
 //! Whole stores, over loopback and TLS.
 
+mod busy;
 mod certificates;
 mod cluster;
 mod fleet;
