@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use xebec_integration_tests::artifacts::{self, Profile, workspace};
+use xebec_integration_tests::artifacts::workspace;
 use xebec_integration_tests::conformance::gateways::Suite;
 use xebec_integration_tests::conformance::{self, Outcome, Programs, SpecState, Table, TestSelection};
 
@@ -86,10 +86,7 @@ fn those_that_ran(outcomes: &[Outcome]) -> Vec<String> {
 }
 
 fn xebec(options: &Options) -> Result<PathBuf> {
-    match &options.xebec {
-        Some(program) => program.canonicalize().with_context(|| format!("find {}", program.display())),
-        None => artifacts::xebec(if options.quick { Profile::Dev } else { Profile::Release }),
-    }
+    crate::xebec(options.xebec.as_deref(), crate::profile(!options.quick))
 }
 
 fn wanted(options: &Options) -> Result<TestSelection> {

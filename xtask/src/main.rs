@@ -22,6 +22,7 @@ mod turnover;
 mod up;
 mod upgrade;
 
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::thread;
 
@@ -166,6 +167,14 @@ fn run(command: Command) -> Result<()> {
 
 fn profile(release: bool) -> artifacts::Profile {
     if release { artifacts::Profile::Release } else { artifacts::Profile::Dev }
+}
+
+/// The program that is named, or one that is built.
+fn xebec(named: Option<&Path>, profile: artifacts::Profile) -> Result<PathBuf> {
+    match named {
+        Some(program) => program.canonicalize().with_context(|| format!("find {}", program.display())),
+        None => artifacts::xebec(profile),
+    }
 }
 
 /// Others' clients are built beside our own crates, of which the last leave a processor idle.

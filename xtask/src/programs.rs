@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use xebec_integration_tests::artifacts::{self, Profile};
+use xebec_integration_tests::artifacts::Profile;
 use xebec_integration_tests::programs::{self, Programs};
 
 use crate::setup;
@@ -32,10 +32,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let progress = Progress::start();
     let say = |what: &str| progress.step(what);
     let programs = Programs::build(&options.names, &say)?;
-    let xebec = match &options.xebec {
-        Some(program) => program.canonicalize().with_context(|| format!("find {}", program.display()))?,
-        None => artifacts::xebec(Profile::Release)?,
-    };
+    let xebec = crate::xebec(options.xebec.as_deref(), Profile::Release)?;
     let _signals = Signals::catch()?;
     programs.on_a_cluster(xebec, &say)
 }

@@ -1,5 +1,7 @@
 //! `cargo xtask turnover`: pods are replaced while people visit them by every way there is, and no request may fail.
 
+use std::path::PathBuf;
+
 use anyhow::{Result, ensure};
 use clap::Args;
 use xebec_integration_tests::artifacts;
@@ -32,6 +34,9 @@ pub(crate) struct Options {
     /// Build for speed; takes longer
     #[arg(long)]
     release: bool,
+    /// This program instead of one that is built
+    #[arg(long, value_name = "FILE")]
+    xebec: Option<PathBuf>,
     /// Do not ask before packages are installed
     #[arg(long)]
     yes: bool,
@@ -43,7 +48,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     setup::run(options.yes)?;
     let progress = Progress::start();
     let profile = crate::profile(options.release);
-    let (xebec, till) = (artifacts::xebec(profile)?, artifacts::till(profile)?);
+    let (xebec, till) = (crate::xebec(options.xebec.as_deref(), profile)?, artifacts::till(profile)?);
     let _signals = Signals::catch()?;
     let Options { updates, drains, scale_downs, proxies, rate, busy, .. } = *options;
     let turnover = Turnover { updates, drains, scale_downs, proxies, rate, busy };
