@@ -12,7 +12,8 @@
 //!  authn webhooks                     authentication; calling webhooks
 //!  authz outbound                     authorization; connections to pods, Services and hosts
 //!  request cache                      a request as it arrives (caller, path, options); the watch cache, with objects and their keys
-//!  environment backend aside          time and randomness; the store as a trait; work that must hold up no request
+//!  environment backend                time and randomness; the store as a trait
+//!  aside throttle                     work that must hold up no request: one that takes long, and many at once
 //!  encryption                         how Secrets are stored: the format, the keys, and which of them is used
 //! ```
 
@@ -42,4 +43,5 @@ pub mod request;
 pub mod rest;
 pub mod runtime;
 pub mod server;
+mod throttle;
 pub mod webhooks;

@@ -49,6 +49,7 @@ enum MasterEvent {
 /// only, as if the certificate that the sessions began with were good no more.
 #[derive(Clone)]
 struct Service {
+    heartbeat_millis: u32,
     masters: Vec<String>,
     heard: mpsc::UnboundedSender<MasterEvent>,
     silent: watch::Receiver<bool>,
@@ -88,7 +89,12 @@ impl Service {
     async fn talk(self, mut up: Streaming<NodeUp>, down: mpsc::Sender<Result<NodeDown, Status>>) {
         let masters = self.masters.clone();
         let say = async |message| down.send(Ok(NodeDown { message: Some(message) })).await.is_ok();
-        say(Down::Welcome(Welcome { masters: masters.clone(), ..Default::default() })).await;
+        say(Down::Welcome(Welcome {
+            masters: masters.clone(),
+            heartbeat_millis: self.heartbeat_millis,
+            ..Default::default()
+        }))
+        .await;
         let mut tick = tokio::time::interval(Duration::from_secs(1));
         loop {
             let message = tokio::select! {
@@ -154,12 +160,18 @@ struct Master {
 }
 
 impl Master {
-    fn start(listener: TcpListener, tls: TlsAcceptor, masters: Vec<String>) -> Master {
+    fn start(listener: TcpListener, tls: TlsAcceptor, masters: Vec<String>, heartbeat_millis: u32) -> Master {
         let (sender, heard) = mpsc::unbounded_channel();
         let (silent, receiver) = watch::channel(false);
         let open = Arc::new(Notify::new());
-        let service =
-            Service { masters, heard: sender, silent: receiver, open: open.clone(), has_session: Arc::default() };
+        let service = Service {
+            masters,
+            heartbeat_millis,
+            heard: sender,
+            silent: receiver,
+            open: open.clone(),
+            has_session: Arc::default(),
+        };
         Master { heard, silent, open, task: tokio::spawn(serve(listener, tls, service)) }
     }
 
@@ -242,12 +254,18 @@ struct World {
     _directory: tempfile::TempDir,
 }
 
+/// Of masters that say nothing of heartbeats, as older ones do.
 async fn world() -> World {
+    world_with_heartbeats(0).await
+}
+
+async fn world_with_heartbeats(millis: u32) -> World {
     let (authority, directory) = (Authority::new(), tempfile::tempdir().unwrap());
     let listeners = [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
     let addresses: Vec<String> = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect();
     authority.save_membership(directory.path(), &addresses);
-    let [mut a, mut b] = listeners.map(|listener| Master::start(listener, authority.acceptor(), addresses.clone()));
+    let [mut a, mut b] =
+        listeners.map(|listener| Master::start(listener, authority.acceptor(), addresses.clone(), millis));
     let config =
         LinkConfig { node_name: "n1".into(), data_dir: directory.path().to_owned(), servers: Vec::new(), token: None };
     let membership = Membership::establish(&config).await.unwrap();
@@ -290,6 +308,14 @@ async fn a_killed_master_is_replaced_within_a_second_and_told_everything() {
     assert!(killed.elapsed() < Duration::from_secs(1), "{:?}", killed.elapsed());
     world.other.hears(|heard| *heard == MasterEvent::PodStatus("u1".into())).await;
     world.synced().await;
+}
+
+#[tokio::test]
+async fn heartbeats_come_no_more_often_than_the_master_asks() {
+    let begin = Instant::now();
+    let mut world = world_with_heartbeats(2_000).await;
+    world.other.hears(|heard| *heard == MasterEvent::Heartbeat).await;
+    assert!(begin.elapsed() >= Duration::from_secs(2), "{:?}", begin.elapsed());
 }
 
 #[tokio::test]

@@ -61,7 +61,10 @@ pub(crate) struct ServerArguments {
     #[arg(long = "tls-san", env = "XEBEC_TLS_SAN", value_name = "NAME", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "yaml::texts")]
     pub(crate) tls_san: Vec<String>,
-    /// How long a node may be silent before it counts as lost [default: 4s]
+    /// How often nodes say that they live, 1s to 4s; more saves the masters of thousands of nodes CPU time [default: 1s]
+    #[arg(long, env = "XEBEC_NODE_HEARTBEAT_INTERVAL", value_name = "TIME")]
+    pub(crate) node_heartbeat_interval: Option<Span>,
+    /// How long a node may be silent before it counts as lost [default: 4s, or four heartbeats]
     #[arg(long, env = "XEBEC_NODE_MONITOR_GRACE", value_name = "TIME")]
     pub(crate) node_monitor_grace: Option<Span>,
     /// How long pods stay on a lost node before they are replaced [default: 10s]

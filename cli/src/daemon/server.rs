@@ -10,11 +10,12 @@ use xebec_api::family::Cidrs;
 use xebec_api::network_settings::Encryption;
 use xebec_control_plane::audit::{AuditConfig, AuditDestination};
 use xebec_control_plane::server::{Join, Master, ServerConfig, Timing};
+use xebec_proto::session::HeartbeatInterval;
 
 use super::admin::AdminCopy;
 use super::signals::Signals;
 use super::{host, log, notify, snapshots};
-use crate::args::ServerArguments;
+use crate::args::{ServerArguments, Span};
 use crate::install::{self, Root};
 use crate::print;
 use crate::settings::{self, SettingsError};
@@ -63,6 +64,7 @@ fn config(settings: ServerArguments) -> Result<ServerConfig> {
         value.map_or(Ok(default), |text| settings::parse(flag, text, "ADDRESS:PORT, for example 0.0.0.0:6443"))
     };
     let cluster_cidr = settings::cidrs("cluster-cidr", settings.cluster_cidr.as_deref(), defaults.cluster_cidr)?;
+    let (node_heartbeat_interval, node_monitor_grace) = node_timing(&settings)?;
     Ok(ServerConfig {
         listen: listen("listen", settings.listen.as_deref(), defaults.listen)?,
         peer_listen: listen("peer-listen", settings.peer_listen.as_deref(), defaults.peer_listen)?,
@@ -78,7 +80,8 @@ fn config(settings: ServerArguments) -> Result<ServerConfig> {
         advertise_address: advertise(settings.advertise_address, &cluster_cidr)?,
         cluster_init: settings.cluster_init.unwrap_or(false),
         extra_sans: settings.tls_san,
-        node_monitor_grace: settings.node_monitor_grace.map_or(defaults.node_monitor_grace, |span| span.0),
+        node_heartbeat_interval,
+        node_monitor_grace,
         unreachable_toleration: settings.unreachable_toleration.map_or(defaults.unreachable_toleration, |span| span.0),
         ..defaults
     })
@@ -93,6 +96,21 @@ fn timing(settings: &ServerArguments) -> Result<Timing> {
     let [heartbeat, election] =
         [settings.heartbeat_interval, settings.election_timeout].map(|time| time.map(|time| time.0));
     Timing::new(heartbeat, election).context("--heartbeat-interval and --election-timeout")
+}
+
+/// How often nodes are heard, and how long they may be silent.
+fn node_timing(settings: &ServerArguments) -> Result<(HeartbeatInterval, Duration), SettingsError> {
+    let wrong = |flag, value: Span, expected| SettingsError::Value { flag, value: value.to_string(), expected };
+    let checked =
+        |span: Span| HeartbeatInterval::new(span.0).ok_or_else(|| wrong("node-heartbeat-interval", span, "1s to 4s"));
+    let given = settings.node_heartbeat_interval.map(checked).transpose()?;
+    let interval = given.unwrap_or_default();
+    match settings.node_monitor_grace {
+        Some(grace) if given.is_some() && grace.0 < interval.get() * 3 => {
+            Err(wrong("node-monitor-grace", grace, "at least three times --node-heartbeat-interval"))
+        }
+        grace => Ok((interval, grace.map_or(interval.get() * 4, |grace| grace.0))),
+    }
 }
 
 /// What is recorded, and where.
@@ -215,6 +233,25 @@ mod tests {
         let expected = "--heartbeat-interval and --election-timeout: \
                         the election timeout (1000 ms) must be at least five times the heartbeat interval (300 ms)";
         assert_eq!(error, expected);
+    }
+
+    #[test]
+    fn nodes_may_be_silent_for_some_of_their_heartbeats() {
+        let times = |interval: Option<&str>, grace: Option<&str>| {
+            let [node_heartbeat_interval, node_monitor_grace] = [interval, grace].map(|text| text?.parse().ok());
+            let given = config(ServerArguments { node_heartbeat_interval, node_monitor_grace, ..settings() });
+            let seconds = |config: ServerConfig| {
+                (config.node_heartbeat_interval.get().as_secs(), config.node_monitor_grace.as_secs())
+            };
+            given.map(seconds).map_err(|error| error.to_string())
+        };
+        assert_eq!(times(None, None), Ok((1, ServerConfig::default().node_monitor_grace.as_secs())));
+        assert_eq!(times(None, Some("2s")), Ok((1, 2)));
+        assert_eq!(times(Some("4s"), None), Ok((4, 16)));
+        assert_eq!(times(Some("4s"), Some("50s")), Ok((4, 50)));
+        assert_eq!(times(Some("10s"), None).unwrap_err(), "--node-heartbeat-interval: \"10s\" is not 1s to 4s");
+        let expected = "--node-monitor-grace: \"4s\" is not at least three times --node-heartbeat-interval";
+        assert_eq!(times(Some("4s"), Some("4s")).unwrap_err(), expected);
     }
 
     #[test]

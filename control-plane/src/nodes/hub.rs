@@ -9,6 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use xebec_api::Status;
 use xebec_api::family::Cidrs;
+use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::node_down::Message;
 use xebec_proto::v1::{OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted};
 
@@ -20,6 +21,7 @@ use super::sessions::Sessions;
 use super::streams::PendingStreams;
 use super::{NodeStream, NodeStreams, keep_alive, quorum};
 use crate::registry::Registry;
+use crate::throttle::Throttle;
 
 /// Commands to the projector that wait; askers wait for a place.
 const COMMANDS: usize = 64;
@@ -35,6 +37,8 @@ pub struct NodeHubConfig {
     pub cluster_cidr: Cidrs,
     /// The services' addresses.
     pub service_cidr: Cidrs,
+    /// How often nodes are to say that they live.
+    pub heartbeat_interval: HeartbeatInterval,
 }
 
 /// What the tasks of the hub and its sessions share.
@@ -53,6 +57,10 @@ pub(super) struct Shared {
     pub(super) requests: Handle,
     /// When these threads were last known to work.
     pub(super) at_work: watch::Sender<Instant>,
+    /// For writes of what nodes report of their pods.
+    pub(super) pod_writes: Throttle,
+    /// For those of all else, which do not wait behind thousands of pods.
+    pub(super) node_writes: Throttle,
 }
 
 /// The sessions of this master with the node agents. A clone is another handle; the last one that goes stops the hub.
@@ -74,7 +82,8 @@ impl NodeHub {
     /// Starts the hub's tasks on the current runtime, that of requests. `masters` are the API addresses of all masters, `host:port`.
     pub fn new(registry: Registry, masters: watch::Receiver<Vec<String>>, config: NodeHubConfig) -> NodeHub {
         let (commands, receiver) = mpsc::channel(COMMANDS);
-        let (liveness, images, sessions, waiting, authorities) = Default::default();
+        let (images, sessions, waiting, authorities) = Default::default();
+        let liveness = Liveness::new(config.heartbeat_interval);
         let shared = Arc::new(Shared {
             registry,
             config,
@@ -87,6 +96,8 @@ impl NodeHub {
             authorities,
             requests: Handle::current(),
             at_work: watch::Sender::new(Instant::now()),
+            pod_writes: Throttle::default(),
+            node_writes: Throttle::default(),
         });
         let tasks = vec![
             tokio::spawn(Projector::new(shared.clone()).run(receiver)),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
-use xebec_proto::session::LATE;
+use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::{NodeCertificate, NodeUsage, UsageWanted};
 use xebec_proto::validity::Validity;
 
@@ -80,7 +80,7 @@ pub type NodeReports = dyn Fn(&str, Option<UsageWanted>) -> Option<NodeReport> +
 
 struct NodeHealth {
     last: Instant,
-    /// Its session has found it silent for longer than [`LATE`].
+    /// Its session has found it late.
     is_late: bool,
     /// The session that counts. A later one of the same node takes its place.
     session: Option<u64>,
@@ -111,15 +111,14 @@ pub(super) struct Liveness {
     changed: watch::Sender<u64>,
     /// Told when [`Liveness::applied_by_all`] may have grown.
     more_applied: Notify,
-}
-
-impl Default for Liveness {
-    fn default() -> Liveness {
-        Liveness { nodes: Mutex::default(), changed: watch::Sender::new(0), more_applied: Notify::new() }
-    }
+    interval: HeartbeatInterval,
 }
 
 impl Liveness {
+    pub(super) fn new(interval: HeartbeatInterval) -> Liveness {
+        Liveness { nodes: Mutex::default(), changed: watch::Sender::new(0), more_applied: Notify::new(), interval }
+    }
+
     /// The node has a session.
     pub(super) fn connected(&self, node: &str, session: u64, now: Instant) {
         let session = Some(session);
@@ -149,12 +148,12 @@ impl Liveness {
             let before = std::mem::replace(&mut heard.last, now);
             now.saturating_duration_since(before)
         });
-        if silent.is_some_and(|silent| silent > LATE) {
+        if silent.is_some_and(|silent| silent > self.interval.late()) {
             self.wake();
         }
     }
 
-    /// Nothing has come on this session for longer than [`LATE`], though this master listened.
+    /// Two heartbeats have not come on this session, though this master listened.
     pub(super) fn late(&self, node: &str, session: u64) {
         if let Some(heard) = self.lock().heard.get_mut(node).filter(|heard| heard.session == Some(session)) {
             heard.is_late = true;
@@ -260,6 +259,8 @@ impl Liveness {
 
 #[cfg(test)]
 mod tests {
+    use xebec_proto::session::LATE;
+
     use futures::FutureExt;
 
     use super::*;
@@ -270,7 +271,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiters_hear_of_coming_going_and_returning_only() {
-        let (liveness, start) = (Liveness::default(), Instant::now());
+        let (liveness, start) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         let mut changed = liveness.changed();
         let mut woken = move || {
             let woken = changed.has_changed().unwrap();
@@ -290,7 +291,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_end_of_an_old_session_does_not_end_the_new_one() {
-        let (liveness, now) = (Liveness::default(), Instant::now());
+        let (liveness, now) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         liveness.connected("n1", 1, now);
         liveness.connected("n1", 2, now);
         liveness.disconnected("n1", 1);
@@ -299,7 +300,7 @@ mod tests {
 
     #[tokio::test]
     async fn nobody_waits_for_a_silent_node() {
-        let (liveness, start) = (Liveness::default(), Instant::now());
+        let (liveness, start) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         liveness.connected("n1", 1, start);
         liveness.connected("n2", 2, start);
         liveness.set_applied("n1", 7);
@@ -314,7 +315,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_waits_for_all_nodes_is_woken_when_there_is_less_to_wait_for() {
-        let (liveness, start) = (Liveness::default(), Instant::now());
+        let (liveness, start) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         let woken = || liveness.more_applied().now_or_never().is_some();
         liveness.connected("n1", 1, start);
         liveness.connected("n2", 2, start);
@@ -333,14 +334,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_master_that_stood_still_goes_on_waiting_for_nodes() {
-        let (liveness, before) = (Liveness::default(), Instant::now().checked_sub(LATE * 2).unwrap());
+        let (liveness, before) =
+            (Liveness::new(HeartbeatInterval::default()), Instant::now().checked_sub(LATE * 2).unwrap());
         liveness.connected("n1", 1, before);
         assert_eq!(liveness.applied_by_all(), 0, "n1 could not be heard, and has programmed nothing");
     }
 
     #[tokio::test]
     async fn a_lost_nodes_certificate_is_remembered() {
-        let (liveness, now) = (Liveness::default(), Instant::now());
+        let (liveness, now) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         liveness.connected("n1", 1, now);
         let hash = |byte: u8| vec![byte; 32].into();
         let told = NodeCertificate {
@@ -364,7 +366,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_a_lost_node_used_is_forgotten() {
-        let (liveness, start) = (Liveness::default(), Instant::now());
+        let (liveness, start) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         liveness.connected("n1", 1, start);
         liveness.set_usage("n1", NodeUsage { cpu_nanocores: 7, ..NodeUsage::default() }, start);
         let used = |after: u64| {
@@ -377,7 +379,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_is_told_once_a_minute_what_is_wanted_of_it() {
-        let (liveness, start) = (Liveness::default(), Instant::now());
+        let (liveness, start) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         let is_to_hear = |files, after| liveness.want_usage("n1", UsageWanted { files }, seconds(start, after));
         assert!(!is_to_hear(true, 0), "nobody knows it");
         liveness.connected("n1", 1, start);

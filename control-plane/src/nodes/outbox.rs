@@ -3,8 +3,8 @@
 //! Messages come in batches: a whole state is one. When [`BATCHES`] wait, the agent is too slow to ever be up to date, and
 //! its session is cut; it comes back and gets the whole state instead of the backlog.
 
-use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use futures::{Stream, stream};
 use tokio::sync::mpsc;
@@ -18,10 +18,12 @@ const BATCHES: usize = 1024;
 /// The stream of a session's messages, as tonic sends it.
 pub(super) type Outgoing = Pin<Box<dyn Stream<Item = Result<NodeDown, tonic::Status>> + Send>>;
 
+type Batch = Box<dyn Iterator<Item = Message> + Send>;
+
 /// The sending half. Sending never waits.
 #[derive(Clone)]
 pub(super) struct Outbox {
-    queue: mpsc::Sender<Vec<Message>>,
+    queue: mpsc::Sender<Batch>,
     cut: CancellationToken,
 }
 
@@ -29,14 +31,23 @@ pub(super) struct Outbox {
 pub(super) fn channel() -> (Outbox, Outgoing) {
     let (queue, batches) = mpsc::channel(BATCHES);
     let outbox = Outbox { queue, cut: CancellationToken::new() };
-    let feed = Feed { batches, pending: VecDeque::new(), cut: outbox.cut.clone(), ended: false };
+    let feed = Feed { batches, pending: Box::new(std::iter::empty()), cut: outbox.cut.clone(), ended: false };
     (outbox, Box::pin(stream::unfold(feed, Feed::next)))
 }
 
 impl Outbox {
     /// Puts the messages behind all others; cuts the session when there is no place.
     pub(super) fn send(&self, messages: Vec<Message>) {
-        if !messages.is_empty() && self.queue.try_send(messages).is_err() {
+        self.put(messages.into_iter());
+    }
+
+    /// The same with what many agents are told. Each message is copied only when its turn has come.
+    pub(super) fn send_shared(&self, messages: Arc<[Message]>) {
+        self.put((0..messages.len()).map(move |index| messages[index].clone()));
+    }
+
+    fn put(&self, messages: impl ExactSizeIterator<Item = Message> + Send + 'static) {
+        if messages.len() > 0 && self.queue.try_send(Box::new(messages)).is_err() {
             self.cut();
         }
     }
@@ -56,8 +67,8 @@ impl Outbox {
 }
 
 struct Feed {
-    batches: mpsc::Receiver<Vec<Message>>,
-    pending: VecDeque<Message>,
+    batches: mpsc::Receiver<Batch>,
+    pending: Batch,
     cut: CancellationToken,
     ended: bool,
 }
@@ -67,7 +78,10 @@ impl Feed {
         if self.ended {
             return None;
         }
-        while self.pending.is_empty() {
+        loop {
+            if let Some(message) = self.pending.next() {
+                return Some((Ok(NodeDown { message: Some(message) }), self));
+            }
             let batch = tokio::select! {
                 biased;
                 () = self.cut.cancelled() => None,
@@ -77,10 +91,8 @@ impl Feed {
                 self.ended = true;
                 return Some((Err(tonic::Status::unavailable("the session was ended: subscribe again")), self));
             };
-            self.pending.extend(batch);
+            self.pending = batch;
         }
-        let message = self.pending.pop_front();
-        Some((Ok(NodeDown { message }), self))
     }
 }
 
@@ -99,8 +111,9 @@ mod tests {
     async fn order_is_kept_over_batches() {
         let (outbox, mut stream) = channel();
         outbox.send(vec![message(1), message(2)]);
-        outbox.send(vec![message(3)]);
-        for revision in 1..4 {
+        outbox.send_shared([message(3), message(4)].into());
+        outbox.send(vec![message(5)]);
+        for revision in 1..6 {
             assert_eq!(stream.next().await.unwrap().unwrap().message, Some(message(revision)));
         }
     }

@@ -188,7 +188,7 @@ impl Projector {
                 To::One(node) => self.shared.sessions.tell_one(&node, batch),
                 To::All => {
                     let whole = |message: &Message| self.projection.without_endpoints_change(message);
-                    self.shared.sessions.tell_subscribed(&batch, whole);
+                    self.shared.sessions.tell_subscribed(batch.into(), whole);
                 }
             }
         }

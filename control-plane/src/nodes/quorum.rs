@@ -11,7 +11,8 @@ use tokio::time::Instant;
 use super::hub::Shared;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-const DEADLINE: Duration = Duration::from_secs(2);
+/// A master that is cut off knows much sooner. One that is only slow keeps its agents: their moving would add to the load.
+const DEADLINE: Duration = Duration::from_secs(15);
 /// Fewer, and an election makes all agents move.
 const FAILURES: u32 = 3;
 

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
 use xebec_api::family::Family;
-use xebec_proto::session;
+use xebec_proto::session::{GONE, HeartbeatInterval};
 use xebec_proto::v1::node_down;
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::{Heartbeat, Hello, NodeUp, NodeUsage, Subscribe, Welcome};
@@ -28,7 +28,6 @@ use crate::authn::User;
 
 /// How long a subscription waits for a master with a quorum. The agent tries elsewhere after about the same time.
 const SUBSCRIBE: Duration = Duration::from_secs(8);
-const BARRIER: Duration = Duration::from_secs(2);
 const BARRIER_RETRY: Duration = Duration::from_millis(100);
 
 /// A session that stands. Its end ends everything that belongs to it.
@@ -40,6 +39,9 @@ pub(super) struct Session {
     hello: HelloNode,
     outbox: Outbox,
     node_changed: Arc<Notify>,
+    interval: HeartbeatInterval,
+    /// Told of each heartbeat.
+    heartbeats: Arc<Notify>,
     /// Present once the agent has subscribed.
     reports: Option<Reports>,
     subscribing: Option<JoinHandle<()>>,
@@ -50,25 +52,39 @@ impl Session {
     /// Registers the session and welcomes the agent.
     pub(super) fn begin(shared: Arc<Shared>, user: Arc<User>, hello: Hello, outbox: Outbox) -> Result<Session, Status> {
         let node = hello.node_name.clone();
+        let interval = hello.takes_heartbeat_interval.then_some(shared.config.heartbeat_interval).unwrap_or_default();
         let hello = HelloNode::parse(&hello).map_err(Status::invalid_argument)?;
         let hello = hello.of_families(&shared.config.cluster_cidr);
         let node_changed = Arc::new(Notify::new());
         // Held until the session is among those that are told something, all of which comes after the welcome.
         let authorities = shared.authorities.borrow();
         let told = authorities.clone().map(node_down::Message::TrustedAuthorities);
-        outbox.send([node_down::Message::Welcome(welcome(&shared))].into_iter().chain(told).collect());
+        outbox.send([node_down::Message::Welcome(welcome(&shared, interval))].into_iter().chain(told).collect());
         let id = shared.sessions.begin(&node, outbox.clone(), node_changed.clone());
         drop(authorities);
         shared.liveness.connected(&node, id, Instant::now());
         tracing::info!(node, id, "a node agent has connected");
-        let (reports, subscribing, reported) = (None, None, ReportedNodeStatus::default());
-        Ok(Session { shared, user, node, id, hello, outbox, node_changed, reports, subscribing, reported })
+        let (heartbeats, reports, subscribing, reported) = Default::default();
+        Ok(Session {
+            shared,
+            user,
+            node,
+            id,
+            hello,
+            outbox,
+            node_changed,
+            interval,
+            heartbeats,
+            reports,
+            subscribing,
+            reported,
+        })
     }
 
     /// Reads until the agent is gone, silent, or cut. Meanwhile the agent hears that this master lives.
     pub(super) async fn run(mut self, inbound: Streaming<NodeUp>) {
         let (masters, at_work) = (self.shared.masters.clone(), self.shared.at_work.subscribe());
-        let telling = keep_alive::tell(masters, at_work, self.outbox.clone());
+        let telling = keep_alive::tell(masters, at_work, (self.heartbeats.clone(), self.interval), self.outbox.clone());
         tokio::select! {
             () = self.read(inbound) => {}
             never = telling => match never {},
@@ -80,7 +96,7 @@ impl Session {
         let (outbox, late) = (self.outbox.clone(), || shared.liveness.late(&node, id));
         loop {
             let message = tokio::select! {
-                message = next(&mut inbound, &late) => message,
+                message = next(&mut inbound, self.interval, &late) => message,
                 () = outbox.ended() => return,
             };
             let Some(Ok(Some(NodeUp { message }))) = message else { return };
@@ -106,6 +122,7 @@ impl Session {
     }
 
     fn heartbeat(&mut self, heartbeat: Heartbeat) {
+        self.heartbeats.notify_one();
         match self.reported.take(&heartbeat) {
             Ok(false) => {}
             Ok(true) => self.reports.iter().for_each(|reports| reports.node(self.reported.clone())),
@@ -164,12 +181,16 @@ impl Drop for Session {
 }
 
 /// What the agent says next; `None`: it is gone. If it is late before that, `late` is told.
-async fn next(inbound: &mut Streaming<NodeUp>, late: impl Fn()) -> Option<Result<Option<NodeUp>, Status>> {
-    if let Some(heard) = session::next(inbound, || session::LATE).await {
+async fn next(
+    inbound: &mut Streaming<NodeUp>,
+    interval: HeartbeatInterval,
+    late: impl Fn(),
+) -> Option<Result<Option<NodeUp>, Status>> {
+    if let Some(heard) = interval.next(inbound, || interval.late()).await {
         return Some(heard);
     }
     late();
-    session::next(inbound, || session::GONE.saturating_sub(session::LATE)).await
+    interval.next(inbound, || GONE.saturating_sub(interval.late())).await
 }
 
 /// Waits until this master is known to have everything that any master has acknowledged, then has the state sent.
@@ -177,7 +198,7 @@ async fn subscribe(shared: &Shared, node: &str, session: u64, asked: Subscribe) 
     let last_revision = asked.last_revision;
     let deadline = Instant::now() + SUBSCRIBE;
     let revision = loop {
-        match shared.registry.read_barrier(deadline.min(Instant::now() + BARRIER)).await {
+        match shared.registry.read_barrier(deadline).await {
             Ok(revision) => break revision,
             Err(_) if Instant::now() >= deadline => return false,
             Err(_) => tokio::time::sleep(BARRIER_RETRY).await,
@@ -197,7 +218,7 @@ async fn subscribe(shared: &Shared, node: &str, session: u64, asked: Subscribe) 
     matches!(sent, Ok(Ok(())))
 }
 
-fn welcome(shared: &Shared) -> Welcome {
+fn welcome(shared: &Shared, interval: HeartbeatInterval) -> Welcome {
     let config = &shared.config;
     Welcome {
         master_name: config.master_name.clone(),
@@ -207,5 +228,6 @@ fn welcome(shared: &Shared) -> Welcome {
         service_cidr: config.service_cidr.text(Family::V4),
         cluster_cidr_v6: config.cluster_cidr.text(Family::V6),
         service_cidr_v6: config.service_cidr.text(Family::V6),
+        heartbeat_millis: interval.millis(),
     }
 }

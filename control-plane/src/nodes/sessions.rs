@@ -77,12 +77,12 @@ impl Sessions {
 
     /// Tells all that are subscribed. `whole` is told in place of a message to those who take whole Services only, and is not made
     /// where there are none.
-    pub(super) fn tell_subscribed(&self, messages: &[Message], whole: impl Fn(&Message) -> Option<Message>) {
-        let whole = LazyCell::new(|| messages.iter().filter_map(whole).collect::<Vec<_>>());
+    pub(super) fn tell_subscribed(&self, messages: Arc<[Message]>, whole: impl Fn(&Message) -> Option<Message>) {
+        let whole = LazyCell::new(|| messages.iter().filter_map(whole).collect::<Arc<[_]>>());
         self.subscribed(|session| {
-            session.outbox.send(match session.subscribed {
-                Some(EndpointsAs::Service) => whole.to_vec(),
-                _ => messages.to_vec(),
+            session.outbox.send_shared(match session.subscribed {
+                Some(EndpointsAs::Service) => Arc::clone(&whole),
+                _ => messages.clone(),
             });
         });
     }

@@ -15,6 +15,7 @@ use tonic::transport::{Channel, Server};
 use tonic::{Code, Request, Streaming};
 use xebec_api::{Subresource, conditions};
 use xebec_controllers::{Settings, reconcile};
+use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::network_change::Change;
 use xebec_proto::v1::node_down::Message as Down;
 use xebec_proto::v1::node_up::Message as Up;
@@ -36,6 +37,7 @@ use crate::runtime::{RuntimeParts, run};
 
 mod decodings;
 mod device_claims;
+mod heartbeats;
 mod images;
 mod not_ready;
 mod static_pods;
@@ -65,6 +67,7 @@ fn hub(fixture: &Fixture) -> (NodeHub, watch::Sender<Vec<String>>) {
         cluster_id: "c".into(),
         cluster_cidr: "10.42.0.0/16".parse().unwrap(),
         service_cidr: "10.43.0.0/16".parse().unwrap(),
+        heartbeat_interval: HeartbeatInterval::from_millis(3_000),
     };
     (NodeHub::new(fixture.registry.clone(), receiver, config), masters)
 }
@@ -144,7 +147,12 @@ fn pods(name: &str) -> Target {
 fn hello(node: &str) -> Hello {
     let described = json!({"metadata": {"labels": {"zone": "a"}}, "status": {"capacity": {"cpu": "2", "memory": "1Gi", "pods": "10"},
         "addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]}});
-    Hello { node_name: node.into(), node_json: described.to_string().into(), agent_version: "test".into() }
+    Hello {
+        node_name: node.into(),
+        node_json: described.to_string().into(),
+        agent_version: "test".into(),
+        takes_heartbeat_interval: false,
+    }
 }
 
 struct Agent {

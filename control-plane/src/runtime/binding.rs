@@ -23,6 +23,7 @@ use crate::authn::User;
 use crate::registry::{
     DeleteOptions, Patch, Preconditions, Registry, RequestContext, Stored, Target, WriteOptions, rfc3339,
 };
+use crate::throttle::Throttle;
 
 /// The name that pods ask for us by, and that our events come from.
 pub(super) const COMPONENT: &str = DEFAULT_SCHEDULER;
@@ -45,11 +46,12 @@ pub(super) struct Binder {
     registry: Registry,
     user: Arc<User>,
     recorder: Recorder,
+    throttle: Throttle,
 }
 
 impl Binder {
     pub(super) fn new(registry: Registry, recorder: Recorder) -> Self {
-        Self { registry, user: Arc::new(User::scheduler()), recorder }
+        Self { registry, user: Arc::new(User::scheduler()), recorder, throttle: Throttle::default() }
     }
 
     /// The pods without a node, as the cache has them. It may be ahead of who asks, who hears of the changes later.
@@ -60,6 +62,7 @@ impl Binder {
 
     /// Binds a pod. Whether it was: what was refused is decided anew.
     pub(super) async fn bind(&self, pod: &PodId, node: &str) -> bool {
+        self.throttle.wait().await;
         let Some(target) = target(pod) else { return false };
         let body = json!({
             "apiVersion": "v1", "kind": "Binding",
@@ -86,6 +89,7 @@ impl Binder {
 
     /// Writes what was chosen for the claims of a pod that is to go to this node. Whether all of it was: the rest is chosen anew.
     pub(super) async fn choose(&self, choices: &[Choice], node: &str) -> bool {
+        self.throttle.wait().await;
         for choice in choices {
             if let Err(status) = self.write(choice, node).await {
                 tracing::debug!(claim = ?choice.claim, node, %status, "no volume is chosen for a claim");
@@ -125,6 +129,7 @@ impl Binder {
 
     /// Notes in the pod's status why no node fits, and on which one room is made for it, and tells people.
     pub(super) async fn explain(&self, pod: &PodId, why: String, nominated: Option<&str>) {
+        self.throttle.wait().await;
         if let Err(status) = self.note(pod, &why, nominated).await {
             tracing::debug!(pod = %pod.object, %status, "the reason why it is not scheduled is not noted");
         }
@@ -166,6 +171,7 @@ impl Binder {
 
     /// Has a pod go for a more important one, with the time that it may take to end. Whether it goes or is gone.
     pub(super) async fn preempt(&self, victim: &Victim, for_pod: &str, node: &str) -> bool {
+        self.throttle.wait().await;
         let target = Target::new(&POD, Some(&victim.namespace), &victim.name);
         match self.disrupt(victim, &target).await {
             Ok(()) => {}

@@ -3,9 +3,11 @@
 //! Each turn takes in what the cache shows, then what has been carried out, then hands out what is to do. The world is
 //! brought up to the cache before a finished key is settled, so that a key never sees a world without its own writes.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use futures::FutureExt;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use xebec_controllers::{Controller, Key, Moment, ObjectChange, Outcome, World, choose, take_in};
@@ -32,6 +34,8 @@ pub(super) struct Controllers<'a> {
     monitor: NodeMonitor,
     metrics: MetricsPoller,
     executor: Executor,
+    /// One for each controller that has acted: thousands of new pods hold up nobody who looks after nodes or endpoints.
+    executors: BTreeMap<Controller, Executor>,
     carrying: JoinSet<(Key, ReconcileResult)>,
 }
 
@@ -59,6 +63,7 @@ impl<'a> Controllers<'a> {
             monitor: NodeMonitor::default(),
             metrics: MetricsPoller::new(parts.aggregator.clone()),
             executor: Executor::new(parts.registry.clone(), User::controller_manager(), recorder.clone()),
+            executors: BTreeMap::new(),
             carrying: JoinSet::new(),
         }
     }
@@ -88,7 +93,7 @@ impl<'a> Controllers<'a> {
                     self.world.answered(answers);
                     WakeReason::Other
                 }
-                Ok(()) = nodes.changed() => WakeReason::Nodes,
+                Ok(()) = changed_after(self.monitor.stale_at(), &mut nodes) => WakeReason::Nodes,
                 Ok(()) = settings.changed() => WakeReason::Settings,
                 () = self.term.changed() => WakeReason::Other,
                 () = tokio::time::sleep_until(timer) => WakeReason::Other,
@@ -192,7 +197,7 @@ impl<'a> Controllers<'a> {
             return;
         }
         tracing::debug!(%key, actions = actions.len(), "reconcile");
-        let executor = self.executor.clone();
+        let executor = self.executors.entry(key.controller).or_insert_with(|| self.executor.apart()).clone();
         self.queue.begin(key.clone());
         self.carrying.spawn(async move {
             let carried = AssertUnwindSafe(executor.carry_out(actions)).catch_unwind().await;
@@ -212,4 +217,13 @@ impl<'a> Controllers<'a> {
     fn moment(&self) -> Moment {
         Moment { wall: self.parts.registry.now(), uptime: self.uptime.now() }
     }
+}
+
+/// Waits for news of nodes, and until it is time to hear it. Dropping the future loses nothing.
+async fn changed_after(earliest: Instant, nodes: &mut watch::Receiver<u64>) -> Result<(), watch::error::RecvError> {
+    if earliest > Instant::now() {
+        nodes.clone().changed().await?;
+        tokio::time::sleep_until(earliest).await;
+    }
+    nodes.changed().await
 }

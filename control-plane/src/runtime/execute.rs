@@ -20,6 +20,7 @@ use super::events::Recorder;
 use crate::authn::User;
 use crate::authn::service_account::request::MAX_SECONDS;
 use crate::registry::{self, DeleteOptions, Preconditions, Registry, RequestContext, Target, WriteOptions};
+use crate::throttle::Throttle;
 
 /// Actions of one key at once.
 const CONCURRENCY: usize = 32;
@@ -39,6 +40,7 @@ pub(super) struct Executor {
     registry: Registry,
     user: Arc<User>,
     recorder: Recorder,
+    throttle: Throttle,
 }
 
 /// How one action ended.
@@ -85,7 +87,12 @@ impl ReconcileResult {
 
 impl Executor {
     pub(super) fn new(registry: Registry, user: User, recorder: Recorder) -> Self {
-        Self { registry, user: Arc::new(user), recorder }
+        Self { registry, user: Arc::new(user), recorder, throttle: Throttle::default() }
+    }
+
+    /// Another, whose writes do not wait behind those of this one.
+    pub(super) fn apart(&self) -> Self {
+        Self { throttle: Throttle::default(), ..self.clone() }
     }
 
     /// Carries out actions, which are independent of each other.
@@ -102,6 +109,7 @@ impl Executor {
 
     /// `failed` counts the creations of the same key that have failed.
     async fn attempt(&self, action: Action, failed: &AtomicUsize) -> End {
+        self.throttle.wait().await;
         let creates = action.creates();
         if creates && failed.load(Ordering::Relaxed) >= MOST_FAILED {
             return End::Left;

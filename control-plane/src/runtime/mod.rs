@@ -75,7 +75,7 @@ pub(crate) const AUTHOR: Author = Author { user: author, field_manager: FIELD_MA
 /// After something ended by a fault of ours, which is likely to come again.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 /// How long one try to read what was committed before may take.
-const BARRIER_PATIENCE: Duration = Duration::from_secs(2);
+const BARRIER_PATIENCE: Duration = Duration::from_secs(30);
 /// Between two tries.
 const BARRIER_PAUSE: Duration = Duration::from_millis(20);
 /// For timers without a cause.

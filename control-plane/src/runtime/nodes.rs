@@ -36,6 +36,11 @@ pub(super) struct NodeMonitor {
 }
 
 impl NodeMonitor {
+    /// When it is worth listening again, which is to all nodes: where thousands connect, not for each.
+    pub(super) fn stale_at(&self) -> Instant {
+        self.listened.map_or_else(Instant::now, |listened| listened + FRESH)
+    }
+
     /// Listens, unless that was done a moment ago.
     pub(super) fn freshen(&mut self, nodes: &dyn NodeWatch, world: &mut World, uptime: &Uptime) -> Vec<Key> {
         match self.listened {

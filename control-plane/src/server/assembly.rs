@@ -199,6 +199,7 @@ impl Assembly<'_> {
             cluster_id: self.file.cluster_id.clone(),
             cluster_cidr: self.file.pods(),
             service_cidr: self.file.services(),
+            heartbeat_interval: self.config.node_heartbeat_interval,
         };
         NodeHub::new(registry.clone(), self.masters.clone(), config)
     }

@@ -8,6 +8,7 @@ use ipnetwork::Ipv4Network;
 use xebec_api::family::Cidrs;
 use xebec_api::network_settings::Encryption;
 use xebec_proto::endpoint::{API_PORT, Endpoint};
+use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::token::JoinToken;
 pub use xebec_store::Timing;
 
@@ -53,6 +54,8 @@ pub struct ServerConfig {
     pub network_encryption: Option<Encryption>,
     /// More names and addresses for the serving certificate.
     pub extra_sans: Vec<String>,
+    /// How often nodes say that they live.
+    pub node_heartbeat_interval: HeartbeatInterval,
     /// How long a node may be silent before it is NotReady.
     pub node_monitor_grace: Duration,
     /// How long pods stay on a node that is not reachable.
@@ -88,6 +91,7 @@ impl Default for ServerConfig {
             service_cidr: network([10, 43, 0, 0], 16),
             network_encryption: None,
             extra_sans: Vec::new(),
+            node_heartbeat_interval: HeartbeatInterval::default(),
             node_monitor_grace: Duration::from_secs(4),
             unreachable_toleration: Duration::from_secs(10),
             timing: Timing::default(),

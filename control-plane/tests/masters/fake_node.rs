@@ -70,7 +70,12 @@ pub(crate) fn said(message: node_up::Message) -> NodeUp {
 
 pub(crate) fn hello(name: &str) -> Hello {
     let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}});
-    Hello { node_name: name.into(), node_json: node.to_string().into(), agent_version: "test".into() }
+    Hello {
+        node_name: name.into(),
+        node_json: node.to_string().into(),
+        agent_version: "test".into(),
+        takes_heartbeat_interval: false,
+    }
 }
 
 /// What a node needs for a new certificate, and whom it tells of it.

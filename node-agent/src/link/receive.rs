@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, watch};
 use tonic::Streaming;
 use xebec_api::pod::mirror::is_of_mirror;
 use xebec_node_plan::link::Event;
-use xebec_proto::session;
+use xebec_proto::session::{self, HeartbeatInterval};
 use xebec_proto::v1::node_down::Message;
 use xebec_proto::v1::{NetworkChange, NodeDown, OpenStream, PodAssigned, PodRemoved, SyncComplete};
 
@@ -50,19 +50,23 @@ impl Receiver {
     }
 
     /// Reads until the session ends. Handing work on may wait; meanwhile nothing more is read, and the master notices.
-    pub(super) async fn run(mut self, mut inbound: Streaming<NodeDown>) -> Result<(), Ended> {
+    pub(super) async fn run(
+        mut self,
+        mut inbound: Streaming<NodeDown>,
+        interval: HeartbeatInterval,
+    ) -> Result<(), Ended> {
         loop {
-            let received = session::next(&mut inbound, || self.patience()).await.ok_or(Ended::Silent)??;
+            let received = interval.next(&mut inbound, || self.patience(interval)).await.ok_or(Ended::Silent)??;
             let Some(NodeDown { message }) = received else { return Ok(()) };
-            self.context.heard.note(&self.events.master);
+            self.context.heard.note(&self.events.master, interval);
             if let Some(message) = message {
                 self.take(message).await?;
             }
         }
     }
 
-    fn patience(&self) -> Duration {
-        patience(*self.subscribed.borrow(), self.context.heard.hears_others(&self.events.master))
+    fn patience(&self, interval: HeartbeatInterval) -> Duration {
+        patience(interval, *self.subscribed.borrow(), self.context.heard.hears_others(&self.events.master))
     }
 
     async fn take(&mut self, message: Message) -> Result<(), Ended> {
@@ -194,8 +198,8 @@ impl Receiver {
 
 /// How long a master may be silent. The one that work comes from is replaced early, if there is another. Otherwise nothing is won
 /// by ending a session: it would only have to be made again.
-fn patience(is_subscribed: bool, hears_others: bool) -> Duration {
-    if is_subscribed && hears_others { session::LATE } else { session::GONE }
+fn patience(interval: HeartbeatInterval, is_subscribed: bool, hears_others: bool) -> Duration {
+    if is_subscribed && hears_others { interval.late() } else { session::GONE }
 }
 
 async fn hand_on<T>(channel: &mpsc::Sender<T>, item: T) -> Result<(), Ended> {
@@ -214,6 +218,8 @@ mod tests {
 
     #[test]
     fn only_a_master_that_can_be_replaced_is_given_up_early() {
+        let patience =
+            |is_subscribed, hears_others| patience(HeartbeatInterval::default(), is_subscribed, hears_others);
         assert_eq!(patience(true, true), session::LATE);
         assert_eq!(patience(true, false), session::GONE, "all are silent, or this node is slow");
         assert_eq!(patience(false, true), session::GONE, "it only listens");

@@ -15,7 +15,7 @@ use xebec_node_plan::addresses::RangesV6;
 use xebec_node_plan::link::Event;
 use xebec_proto::dial::{DialError, dial_session};
 use xebec_proto::endpoint::{Endpoint, EndpointError};
-use xebec_proto::session::LOOK;
+use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::node_down::Message as Down;
 use xebec_proto::v1::node_up::Message as Up;
 use xebec_proto::v1::nodes_client::NodesClient;
@@ -52,18 +52,18 @@ pub(super) struct Context {
     pub(super) connected: watch::Sender<Connected>,
 }
 
-/// When each master was last heard.
+/// By when each master will have been heard again, if all is well.
 #[derive(Default)]
 pub(super) struct LastHeard(Mutex<BTreeMap<String, Instant>>);
 
 impl LastHeard {
-    pub(super) fn note(&self, master: &str) {
-        self.lock().insert(master.to_owned(), Instant::now());
+    pub(super) fn note(&self, master: &str, interval: HeartbeatInterval) {
+        self.lock().insert(master.to_owned(), Instant::now() + interval.look());
     }
 
     /// Whether another master speaks. One that fell silent with this one does not.
     pub(super) fn hears_others(&self, master: &str) -> bool {
-        self.lock().iter().any(|(other, heard)| other != master && heard.elapsed() < LOOK)
+        self.lock().iter().any(|(other, again)| other != master && Instant::now() < *again)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Instant>> {
@@ -143,13 +143,14 @@ async fn keep(context: &Context, events: &EventSender, subscribed: watch::Receiv
     if let Some(ranges) = ranges_v6(&welcome) {
         context.network.send(NetworkUpdate::RangesV6(ranges)).await.map_err(|_| Ended::Ending)?;
     }
+    let interval = HeartbeatInterval::from_millis(welcome.heartbeat_millis);
     events.tell(Event::Masters(welcome.masters)).await;
     let master = Arc::new(Master { endpoint, channel, tls: context.tls.clone() });
     context.connected.send_modify(|masters| masters.put(&events.master, &master));
     let receiver = Receiver::new(context.clone(), events.clone(), master, subscribed.clone());
     tokio::select! {
-        ended = receiver.run(inbound) => ended,
-        ended = transmit::run(context, outbound, subscribed) => ended,
+        ended = receiver.run(inbound, interval) => ended,
+        ended = transmit::run(context, outbound, subscribed, interval) => ended,
     }
 }
 

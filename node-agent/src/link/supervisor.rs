@@ -59,6 +59,7 @@ impl Link {
             node_name: membership.node_name().to_owned(),
             node_json: serde_json::to_vec(node).expect("API types have string keys only").into(),
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
+            takes_heartbeat_interval: true,
         };
         let (identity, tls) = watch::channel(membership.tls.clone());
         let renewal = Renewal { pki: membership.pki.clone(), tls: identity, uplink: uplink.clone() };

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use tokio::sync::{mpsc, watch};
-use xebec_proto::session::{GONE, HEARTBEAT};
+use xebec_proto::session::{GONE, HeartbeatInterval};
 use xebec_proto::ticks::every;
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::{NetworkApplied, NodeUp, Subscribe};
@@ -20,9 +20,10 @@ pub(super) async fn run(
     context: &Context,
     outbound: mpsc::Sender<NodeUp>,
     subscribed: watch::Receiver<bool>,
+    interval: HeartbeatInterval,
 ) -> Result<(), Ended> {
     let (cursor, beats) = (Cursor::default(), 0);
-    Transmitter { context, outbound, cursor, beats }.run(subscribed).await
+    Transmitter { context, outbound, cursor, beats }.run(subscribed, interval).await
 }
 
 struct Transmitter<'a> {
@@ -33,9 +34,9 @@ struct Transmitter<'a> {
 }
 
 impl Transmitter<'_> {
-    async fn run(mut self, mut subscribed: watch::Receiver<bool>) -> Result<(), Ended> {
+    async fn run(mut self, mut subscribed: watch::Receiver<bool>, interval: HeartbeatInterval) -> Result<(), Ended> {
         let mut changed = self.context.uplink.watch();
-        let mut tick = every(HEARTBEAT);
+        let mut tick = every(interval.get());
         let mut reporting = false;
         loop {
             let mut beats = false;

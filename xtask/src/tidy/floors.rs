@@ -13,7 +13,7 @@ const SOURCE: &str = "control-plane/src/";
 /// Lowest first. Folders of one floor do not know one another.
 const FLOORS: [&[&str]; 11] = [
     &["encryption"],
-    &["aside", "backend", "cache", "environment", "request"],
+    &["aside", "backend", "cache", "environment", "request", "throttle"],
     &["authz", "outbound"],
     &["authn", "webhooks"],
     &["audit", "conversion", "fairness", "metrics", "pki"],

@@ -11,6 +11,7 @@ use crate::registry::{Target, WriteOptions};
 pub(super) async fn run(reporter: Reporter, mut events: mpsc::Receiver<NodeEvent>) {
     let mut recent = Recent::default();
     while let Some(event) = events.recv().await {
+        reporter.shared.pod_writes.wait().await;
         let now = reporter.now();
         let unique = uuid::Uuid::new_v4().as_u64_pair().0;
         let occasion = EventContext { node: &reporter.node, now: &now, unique };

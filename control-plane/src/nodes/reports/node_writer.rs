@@ -32,19 +32,20 @@ pub(super) async fn run(
     node_changed: Arc<Notify>,
     pods: Arc<PodReports>,
 ) {
-    until_done("a node's registration", || register(&reporter, &hello, news.clone())).await;
+    let writes = &reporter.shared.node_writes;
+    until_done(writes, "a node's registration", || register(&reporter, &hello, news.clone())).await;
     let mut noted = 0;
     loop {
         let reported = news.borrow_and_update().clone();
-        until_done("a node's keys", || write_keys(&reporter, &reported)).await;
-        until_done("a node's status", || write_status(&reporter, &hello, &reported)).await;
+        until_done(writes, "a node's keys", || write_keys(&reporter, &reported)).await;
+        until_done(writes, "a node's status", || write_status(&reporter, &hello, &reported)).await;
         if !reporter.is_doubted() {
             pods.say_ready();
         }
-        until_done("a node's external addresses", || forget_external(&reporter, &hello)).await;
+        until_done(writes, "a node's external addresses", || forget_external(&reporter, &hello)).await;
         let said = storage.borrow_and_update().clone();
         let is_said = said.generation > 0
-            && is_done("a node's volumes in use", || write_in_use(&reporter, &said.volumes_in_use)).await;
+            && is_done(writes, "a node's volumes in use", || write_in_use(&reporter, &said.volumes_in_use)).await;
         if is_said && noted != said.generation {
             noted = said.generation;
             reporter.note_storage(noted).await;

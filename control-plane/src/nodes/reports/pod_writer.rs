@@ -7,6 +7,7 @@
 //! say it again, and so on. What was left out is written when the leader hears the node.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
@@ -145,20 +146,15 @@ pub(super) async fn run(reporter: Reporter, reports: Arc<PodReports>) {
 
 /// Returns the pod's uid when nothing is left to do for it, and its status if that was written without saying that the pod is ready.
 async fn write(reporter: Reporter, uid: String, due: Due) -> (String, Option<PodStatus>) {
-    let mut is_doubted = false;
+    let writes = &reporter.shared.pod_writes;
+    let is_doubted = AtomicBool::new(false);
     if let Some(status) = &due.status {
-        match serde_json::from_slice::<Value>(&status.status_json) {
-            Ok(mut reported) => {
-                is_doubted = reporter.is_doubted() && leave_ready_out(&mut reported);
-                until_done("a pod's status", || write_status(&reporter, status, &reported)).await;
-            }
-            Err(error) => tracing::warn!(pod = status.name, %error, "a status that cannot be read is ignored"),
-        }
+        until_done(writes, "a pod's status", || write_status(&reporter, status, &is_doubted)).await;
     }
     if let Some(ended) = &due.terminated {
-        until_done("a pod's removal", || remove(&reporter, ended)).await;
+        until_done(writes, "a pod's removal", || remove(&reporter, ended)).await;
     }
-    (uid, due.status.filter(|_| is_doubted))
+    (uid, due.status.filter(|_| is_doubted.into_inner()))
 }
 
 /// Whether a status says that the pod is ready; it does so no longer.
@@ -184,9 +180,13 @@ fn current(reporter: &Reporter, namespace: &str, name: &str, uid: &str) -> Optio
     (stored.object.meta().uid == uid).then_some(stored)
 }
 
-async fn write_status(reporter: &Reporter, status: &PodStatus, reported: &Value) -> Result<(), Status> {
+/// Notes in `is_doubted` whether it has left out that the pod is ready.
+async fn write_status(reporter: &Reporter, status: &PodStatus, is_doubted: &AtomicBool) -> Result<(), Status> {
     let Some(stored) = current(reporter, &status.namespace, &status.name, &status.uid) else { return Ok(()) };
-    let Some(merged) = pod::merged(&stored.to_value(), reported) else { return Ok(()) };
+    let unreadable = |error| Status::bad_request(format!("the status of pod {} cannot be read: {error}", status.name));
+    let mut reported = serde_json::from_slice(&status.status_json).map_err(unreadable)?;
+    is_doubted.store(reporter.is_doubted() && leave_ready_out(&mut reported), Ordering::Relaxed);
+    let Some(merged) = pod::merged(&stored.to_value(), &reported) else { return Ok(()) };
     let target = Target::new(kind("Pod"), Some(&status.namespace), &status.name).subresource(Subresource::Status);
     let registry = &reporter.shared.registry;
     registry.update(&reporter.context(), &target, merged, &WriteOptions::by(FIELD_MANAGER)).await.map(drop)

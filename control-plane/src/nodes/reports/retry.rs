@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use xebec_api::{Reason, Status};
 
+use crate::throttle::Throttle;
+
 const FIRST: Duration = Duration::from_millis(20);
 const LONGEST: Duration = Duration::from_secs(2);
 
@@ -13,23 +15,25 @@ fn may_succeed_later(status: &Status) -> bool {
         || matches!(status.code, 500 | 503 | 504)
 }
 
-/// Runs `attempt` until it succeeds, with growing waits in between. What is refused for good is logged and given up.
-pub(super) async fn until_done<F, A>(what: &str, attempt: F)
+/// Runs `attempt` until it succeeds, with growing waits in between, each time when the throttle allows it. What is refused for good is
+/// logged and given up.
+pub(super) async fn until_done<F, A>(throttle: &Throttle, what: &str, attempt: F)
 where
     F: FnMut() -> A,
     A: Future<Output = Result<(), Status>>,
 {
-    is_done(what, attempt).await;
+    is_done(throttle, what, attempt).await;
 }
 
 /// The same; whether it has succeeded.
-pub(super) async fn is_done<F, A>(what: &str, mut attempt: F) -> bool
+pub(super) async fn is_done<F, A>(throttle: &Throttle, what: &str, mut attempt: F) -> bool
 where
     F: FnMut() -> A,
     A: Future<Output = Result<(), Status>>,
 {
     let mut wait = FIRST;
     loop {
+        throttle.wait().await;
         match attempt().await {
             Ok(()) => return true,
             Err(status) if status.reason == Reason::NotFound => return false,

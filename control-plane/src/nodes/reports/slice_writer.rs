@@ -16,10 +16,11 @@ use crate::authn::User;
 use crate::registry::{DeleteOptions, ListOptions, RequestContext, Scope};
 
 pub(super) async fn run(reporter: Reporter, mut told: watch::Receiver<GoneDrivers>) {
+    let writes = &reporter.shared.node_writes;
     while told.changed().await.is_ok() {
         let drivers = told.borrow_and_update().names.clone();
         for driver in &drivers {
-            until_done("a node's ResourceSlices", || delete(&reporter, driver)).await;
+            until_done(writes, "a node's ResourceSlices", || delete(&reporter, driver)).await;
         }
     }
 }

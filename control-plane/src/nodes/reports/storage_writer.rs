@@ -12,16 +12,17 @@ use super::{FIELD_MANAGER, Reporter};
 use crate::registry::{Stored, Target, WriteOptions};
 
 pub(super) async fn run(reporter: Reporter, mut news: watch::Receiver<NodeStorage>) {
+    let writes = &reporter.shared.node_writes;
     while news.changed().await.is_ok() {
         let storage = news.borrow_and_update().clone();
         if storage.drivers_json.is_empty() {
             continue;
         }
         for (key, value) in &storage.topology {
-            until_done("where a node is", || write_label(&reporter, key, value)).await;
+            until_done(writes, "where a node is", || write_label(&reporter, key, value)).await;
         }
         match serde_json::from_slice::<Vec<Value>>(&storage.drivers_json) {
-            Ok(drivers) => until_done("a node's storage drivers", || write_drivers(&reporter, &drivers)).await,
+            Ok(drivers) => until_done(writes, "a node's storage drivers", || write_drivers(&reporter, &drivers)).await,
             Err(error) => tracing::warn!(node = reporter.node, %error, "a node's storage drivers cannot be read"),
         }
     }

@@ -22,10 +22,11 @@ pub(super) enum VolumeReport {
 }
 
 pub(super) async fn run(reporter: Reporter, mut reports: mpsc::Receiver<VolumeReport>) {
+    let writes = &reporter.shared.node_writes;
     while let Some(report) = reports.recv().await {
         match &report {
-            VolumeReport::Removed(name) => until_done("a volume's removal", || let_go(&reporter, name)).await,
-            VolumeReport::Grown(grown) => until_done("a volume's growth", || grow(&reporter, grown)).await,
+            VolumeReport::Removed(name) => until_done(writes, "a volume's removal", || let_go(&reporter, name)).await,
+            VolumeReport::Grown(grown) => until_done(writes, "a volume's growth", || grow(&reporter, grown)).await,
         }
     }
 }

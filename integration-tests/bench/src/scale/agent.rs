@@ -12,13 +12,13 @@ use rustls::client::Resumption;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use xebec_proto::dial::dial_session;
 use xebec_proto::endpoint::Endpoint;
 use xebec_proto::join::{Applicant, Joined, Joiner};
-use xebec_proto::session::{self, GONE, HEARTBEAT};
+use xebec_proto::session::{GONE, HeartbeatInterval};
 use xebec_proto::ticks::every;
 use xebec_proto::tls::{ClientIdentity, client_config};
 use xebec_proto::v1::network_change::Change;
@@ -37,8 +37,8 @@ use crate::nodes;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Before what failed is tried again.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Usage is in each tenth heartbeat.
-const MEASURED: u64 = 10;
+/// How often a heartbeat has usage.
+const MEASURED: Duration = Duration::from_secs(10);
 /// Reports that wait for the connection.
 const QUEUE: usize = 64;
 const LARGEST_MESSAGE: usize = 64 << 20;
@@ -142,21 +142,36 @@ impl Agent {
         let channel = dial_session(master, tls, PATIENCE).await?;
         let mut client = NodesClient::new(channel).max_decoding_message_size(LARGEST_MESSAGE);
         let heard = tokio::time::timeout(PATIENCE, client.session(ReceiverStream::new(said))).await;
-        let heard = heard.context("the master does not welcome it")??.into_inner();
+        let mut heard = heard.context("the master does not welcome it")??.into_inner();
+        let first = tokio::time::timeout(PATIENCE, heard.message()).await.context("the master says nothing")??;
+        let Some(Down::Welcome(welcome)) = first.and_then(|first| first.message) else { bail!("it is not welcome") };
+        let interval = HeartbeatInterval::from_millis(welcome.heartbeat_millis);
         drop(turn);
-        tokio::select! {
-            ended = self.hear(heard, &up) => ended,
-            ended = self.beat(&up) => ended,
-        }
+        let ended = tokio::select! {
+            ended = self.hear(heard, &up, interval) => ended,
+            ended = self.beat(&up, interval) => ended,
+        };
+        self.shared.sessions_ended.fetch_add(1, Ordering::Relaxed);
+        ended
     }
 
     fn hello(&self) -> Hello {
         let node_json = nodes::node(self.number).to_string().into();
-        Hello { node_name: nodes::name(self.number), node_json, agent_version: "simulated".to_owned() }
+        Hello {
+            node_name: nodes::name(self.number),
+            node_json,
+            agent_version: "simulated".to_owned(),
+            takes_heartbeat_interval: true,
+        }
     }
 
-    async fn hear(&self, mut heard: Streaming<NodeDown>, up: &mpsc::Sender<NodeUp>) -> Result<()> {
-        while let Some(received) = session::next(&mut heard, || GONE).await {
+    async fn hear(
+        &self,
+        mut heard: Streaming<NodeDown>,
+        up: &mpsc::Sender<NodeUp>,
+        interval: HeartbeatInterval,
+    ) -> Result<()> {
+        while let Some(received) = interval.next(&mut heard, || GONE).await {
             let Some(NodeDown { message }) = received? else { bail!("the master has ended it") };
             if let Some(answer) = message.map(|message| self.take(message)).transpose()?.flatten() {
                 say(up, answer).await?;
@@ -166,12 +181,15 @@ impl Agent {
     }
 
     /// With a heartbeat the master is told what the node has programmed, too. There are no Services, so nobody waits for it.
-    async fn beat(&self, up: &mpsc::Sender<NodeUp>) -> Result<()> {
-        let (mut ticks, mut sequence, mut acknowledged) = (every(HEARTBEAT), 0, 0);
+    async fn beat(&self, up: &mpsc::Sender<NodeUp>, interval: HeartbeatInterval) -> Result<()> {
+        let (mut ticks, mut sequence, mut acknowledged) = (every(interval.get()), 0, 0);
+        let mut measured = Instant::now();
         loop {
             ticks.tick().await;
             sequence += 1;
-            say(up, Up::Heartbeat(self.heartbeat(sequence))).await?;
+            let usage = (measured <= Instant::now()).then(|| self.usage());
+            measured += MEASURED * u32::from(usage.is_some());
+            say(up, Up::Heartbeat(Heartbeat { usage, ..self.heartbeat(sequence) })).await?;
             let generation = self.network.load(Ordering::Relaxed);
             if generation != acknowledged {
                 acknowledged = generation;
@@ -180,12 +198,11 @@ impl Agent {
         }
     }
 
-    /// Conditions come with the first, usage now and then.
+    /// Conditions come with the first.
     fn heartbeat(&self, sequence: u64) -> Heartbeat {
         let is_ready = self.lock().has_addresses;
         let conditions_json = if sequence == 1 { nodes::conditions(is_ready).to_string().into() } else { Bytes::new() };
-        let usage = (sequence % MEASURED == 1).then(|| self.usage());
-        Heartbeat { sequence, conditions_json, usage, ..Heartbeat::default() }
+        Heartbeat { sequence, conditions_json, ..Heartbeat::default() }
     }
 
     fn usage(&self) -> NodeUsage {

@@ -1,6 +1,7 @@
 //! All simulated nodes, and what they know together.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ pub(super) struct Shared {
     /// To connect.
     pub(super) turns: Semaphore,
     pub(super) awaited: PendingPods,
+    /// How often a session that stood has ended.
+    pub(super) sessions_ended: AtomicUsize,
 }
 
 /// Pods that somebody waits for, by name.
@@ -68,7 +71,7 @@ impl Fleet {
     pub(super) fn launch(count: usize, masters: Vec<Endpoint>, token: JoinToken) -> Result<Fleet> {
         allow_connections(count * masters.len())?;
         let (turns, awaited) = (Semaphore::new(AT_ONCE), PendingPods::default());
-        let shared = Arc::new(Shared { token, masters, turns, awaited });
+        let shared = Arc::new(Shared { token, masters, turns, awaited, sessions_ended: AtomicUsize::new(0) });
         let mut tasks = JoinSet::new();
         let agents = (0..count)
             .map(|number| {
@@ -87,6 +90,10 @@ impl Fleet {
     /// How many pods run on them.
     pub(super) fn running(&self) -> usize {
         self.agents.iter().map(|(agent, _)| agent.running()).sum()
+    }
+
+    pub(super) fn sessions_ended(&self) -> usize {
+        self.shared.sessions_ended.load(Ordering::Relaxed)
     }
 
     /// So many end without a word.

@@ -9,8 +9,10 @@
 
 mod agent;
 mod fleet;
+mod readers;
 mod workload;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -18,7 +20,6 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
-use xebec_integration_tests::shop;
 use xebec_proto::endpoint::Endpoint;
 
 use crate::api::load::Callers;
@@ -27,6 +28,7 @@ use crate::nodes::CLUSTER_CIDR;
 use crate::report::figure::{self, Figure};
 use crate::report::megabytes;
 use fleet::Fleet;
+use readers::Readers;
 
 /// As many as there are by default.
 const MASTERS: usize = 3;
@@ -43,8 +45,8 @@ const SETTLE: Duration = Duration::from_secs(5);
 /// What is chosen on the command line.
 #[derive(Args, Clone, Debug)]
 pub struct Plan {
-    /// 5,000 nodes with 150,000 pods
-    #[arg(long, conflicts_with_all = ["nodes", "pods"])]
+    /// 5,000 nodes with 150,000 pods, and a heartbeat each 4 s
+    #[arg(long, conflicts_with_all = ["nodes", "pods", "heartbeat"])]
     pub full: bool,
     /// Simulated nodes
     #[arg(long, default_value_t = 1_000)]
@@ -52,6 +54,9 @@ pub struct Plan {
     /// Pods on them [default: 30 on each]
     #[arg(long)]
     pub pods: Option<usize>,
+    /// Seconds between two heartbeats of a node
+    #[arg(long, default_value_t = 1)]
+    pub heartbeat: u64,
     /// Single pods whose start is timed
     #[arg(long, default_value_t = 300)]
     pub singles: usize,
@@ -68,6 +73,10 @@ impl Plan {
         if self.full { 5_000 } else { self.nodes }
     }
 
+    fn heartbeat(&self) -> u64 {
+        if self.full { 4 } else { self.heartbeat }
+    }
+
     fn pods(&self) -> usize {
         self.pods.unwrap_or(self.nodes() * PODS_A_NODE)
     }
@@ -80,15 +89,18 @@ impl Plan {
 /// Runs the plan. Prints as it goes, and a table at the end. Gives how many demands are not met.
 pub async fn measure(plan: &Plan, xebec: PathBuf, dir: &Path) -> Result<usize> {
     ensure!(plan.lost < plan.nodes(), "of {} nodes {} cannot be lost: name fewer with --lost", plan.nodes(), plan.lost);
-    let flags = ["--cluster-cidr", CLUSTER_CIDR].map(str::to_owned).to_vec();
+    let flags =
+        vec![format!("--cluster-cidr={CLUSTER_CIDR}"), format!("--node-heartbeat-interval={}s", plan.heartbeat())];
     let program = Program::Xebec { path: xebec, masters: MASTERS, flags };
     let cluster = Cluster::start(&Contestant { name: "xebec".to_owned(), program }, dir).await?;
     let callers = Callers::connect(&cluster, CLIENTS).await?;
     let masters = cluster.addresses().iter().map(|address| Endpoint::new(address.ip().to_string(), address.port()));
+    let readers = Readers::start(&cluster).await?;
     let fleet = Fleet::launch(plan.nodes(), masters.collect(), cluster.agent_token()?)?;
     let mut scale = Scale { plan, cluster, callers, fleet, figures: Vec::new() };
-    scale.join().await.context("have nodes join")?;
+    let joined = scale.join().await.context("have nodes join")?;
     scale.fill().await.context("fill the nodes")?;
+    scale.judge_overload(readers, &joined).await.context("see what the load has done")?;
     scale.rest().await.context("look at masters at rest")?;
     scale.start_singles().await.context("start single pods")?;
     scale.lose_nodes().await.context("replace the pods of lost nodes")?;
@@ -106,17 +118,20 @@ struct Scale<'a> {
 
 impl Scale<'_> {
     /// Until the API says of all that they are ready.
-    async fn join(&mut self) -> Result<()> {
-        let (nodes, begin) = (self.plan.nodes(), Instant::now());
+    async fn join(&mut self) -> Result<ReadySince> {
+        let (nodes, begin, before) = (self.plan.nodes(), Instant::now(), self.cluster.usage()?.cpu);
         self.fleet.until("nodes have joined", Fleet::joined, nodes, self.plan.patience()).await?;
         self.reconnect().await?;
-        while self.ready_nodes().await? < nodes {
+        let mut ready = self.ready_nodes().await?;
+        while ready.len() < nodes {
             ensure!(begin.elapsed() < self.plan.patience(), "not all nodes are ready in time");
             sleep(LOOK).await;
+            ready = self.ready_nodes().await?;
         }
         let most = 5.0 * nodes as f64 / 1_000.0;
         self.say(format!("{nodes} nodes join"), begin.elapsed().as_secs_f64(), "s", Some(most));
-        Ok(())
+        self.say_cpu("node", before, nodes)?;
+        Ok(ready)
     }
 
     /// Masters end connections on which nobody has asked for anything for long.
@@ -125,18 +140,37 @@ impl Scale<'_> {
         Ok(())
     }
 
-    async fn ready_nodes(&self) -> Result<usize> {
+    async fn ready_nodes(&self) -> Result<ReadySince> {
         let nodes: Value = self.callers.connection(0).get("/api/v1/nodes").await?;
-        Ok(nodes["items"].as_array().into_iter().flatten().filter(|node| is_ready(node)).count())
+        Ok(nodes["items"].as_array().into_iter().flatten().filter_map(ready_since).collect())
     }
 
     async fn fill(&mut self) -> Result<()> {
         let pods = self.plan.pods();
-        let begin = Instant::now();
+        let (begin, before) = (Instant::now(), self.cluster.usage()?.cpu);
         workload::deploy(&self.callers, pods).await?;
         self.until_all_run().await?;
         let rate = pods as f64 / begin.elapsed().as_secs_f64();
         self.say(format!("{pods} pods of Deployments, created to running"), rate, "/s", None);
+        self.say_cpu("pod", before, pods)
+    }
+
+    /// Masters have had more to do than they could. That may have made them slow, and nothing else.
+    async fn judge_overload(&mut self, readers: Readers, joined: &ReadySince) -> Result<()> {
+        let (reads, failed) = readers.stop().await;
+        self.say("reads from each master meanwhile, p99", millis(reads.p99), "ms", None);
+        self.say(format!("failed of these {} reads", reads.count), failed as f64, "", Some(0.0));
+        self.say("sessions of nodes that ended meanwhile", self.fleet.sessions_ended() as f64, "", Some(0.0));
+        self.reconnect().await?;
+        let ready = self.ready_nodes().await?;
+        self.say("nodes falsely NotReady meanwhile", joined.difference(&ready).count() as f64, "", Some(0.0));
+        Ok(())
+    }
+
+    /// What the masters have taken for each of so many, since they had taken `before`.
+    fn say_cpu(&mut self, each: &str, before: Duration, count: usize) -> Result<()> {
+        let taken = millis(self.cluster.usage()?.cpu - before) / count.max(1) as f64;
+        self.say(format!("CPU time of the masters for each {each}, together"), taken, "ms", None);
         Ok(())
     }
 
@@ -158,7 +192,6 @@ impl Scale<'_> {
     async fn start_singles(&mut self) -> Result<()> {
         self.reconnect().await?;
         let figures = workload::start_each(&self.callers, &self.fleet.shared.awaited, self.plan.singles).await?;
-        let millis = |duration: Duration| duration.as_secs_f64() * 1_000.0;
         self.say("one pod from created to running, p50", millis(figures.p50), "ms", Some(150.0));
         self.say("one pod from created to running, p99", millis(figures.p99), "ms", Some(400.0));
         self.until_all_run().await.map(drop)
@@ -169,11 +202,13 @@ impl Scale<'_> {
         self.fleet.lose(self.plan.lost);
         let (nodes, pods) = (self.plan.lost, before - self.fleet.running());
         let took = self.until_all_run().await?;
+        // Nodes may be silent for four heartbeats.
+        let most = 26.0 + 4.0 * self.plan.heartbeat() as f64;
         self.say(
             format!("{nodes} nodes lost until their {pods} pods run elsewhere"),
             took.as_secs_f64(),
             "s",
-            Some(30.0),
+            Some(most),
         );
         Ok(())
     }
@@ -185,8 +220,17 @@ impl Scale<'_> {
     }
 }
 
-fn is_ready(node: &Value) -> bool {
-    node["spec"]["taints"].is_null() && shop::is_ready(node)
+/// The names of nodes that are ready, and since when each is.
+type ReadySince = BTreeSet<(String, String)>;
+
+fn ready_since(node: &Value) -> Option<(String, String)> {
+    let ready = node["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == "Ready")?;
+    let is_ready = node["spec"]["taints"].is_null() && ready["status"] == "True";
+    is_ready.then(|| (node["metadata"]["name"].to_string(), ready["lastTransitionTime"].to_string()))
+}
+
+fn millis(duration: Duration) -> f64 {
+    duration.as_secs_f64() * 1_000.0
 }
 
 #[cfg(test)]
