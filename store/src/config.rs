@@ -161,7 +161,7 @@ impl Default for Tuning {
             quorum_loss: Duration::from_millis(600),
             segment_bytes: 4 << 20,
             snapshot_entries: 250_000,
-            snapshot_bytes: 64 << 20,
+            snapshot_bytes: 1 << 30,
             history_age: Duration::from_secs(300),
             history_revisions: 100_000,
             history_bytes: 16 << 20,

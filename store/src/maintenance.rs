@@ -168,7 +168,7 @@ impl Snapshots {
     fn due(&mut self, core: &Core) -> bool {
         let image = core.applied_state.image();
         let (entries, bytes) = (image.applied_index(), core.wal.written());
-        let enough_bytes = image.state.bytes().max(SMALL_LOG).min(core.tuning.snapshot_bytes);
+        let enough_bytes = worth_a_snapshot(image.state.bytes(), &core.tuning);
         let grown = self.inherited + (bytes - self.bytes);
         let enough = entries.saturating_sub(self.entries) >= core.tuning.snapshot_entries || grown >= enough_bytes;
         if enough && entries > self.entries {
@@ -177,6 +177,11 @@ impl Snapshots {
         }
         is_outgrown(core.snapshots.largest(), image.state.bytes())
     }
+}
+
+/// The bytes of log after which a state of so many is written whole.
+fn worth_a_snapshot(held: u64, tuning: &Tuning) -> u64 {
+    held.max(SMALL_LOG).min(tuning.snapshot_bytes)
 }
 
 /// Whether a snapshot is kept of a state that was so much larger that smaller ones are to take its place.
@@ -226,6 +231,13 @@ mod tests {
     use super::*;
 
     /// Found by the simulation: a leader whose time was ahead of its predecessor's ended leases early.
+    /// 150,000 pods with their Events take most of a gigabyte.
+    #[test]
+    fn snapshots_write_no_more_than_the_log_does_in_a_large_cluster_too() {
+        let megabytes = |held: u64| worth_a_snapshot(held << 20, &Tuning::default()) >> 20;
+        assert_eq!([1, 30, 900].map(megabytes), [8, 30, 900]);
+    }
+
     #[test]
     fn a_lease_lives_its_time_under_whoever_leads() {
         let (mut state, mut term_start, start) = (State::default(), TermStart::default(), Instant::now());
