@@ -46,6 +46,7 @@ mod room_made;
 mod shop_opens;
 mod static_pod;
 mod strangers;
+mod summer_time;
 mod through_masters;
 mod tills_follow;
 mod transcripts;
@@ -73,6 +74,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "masters_reach_pods_and_services", play: through_masters::play },
     Scenario { name: "what_the_cli_and_kubectl_show", play: transcripts::play },
     Scenario { name: "work_is_done_once_and_when_it_is_due", play: work_is_done::play },
+    Scenario { name: "cron_jobs_run_once_in_the_night_when_clocks_change", play: summer_time::play },
     Scenario { name: "tills_open_for_visitors_and_close_when_they_have_left", play: tills_follow::play },
     Scenario { name: "a_server_in_a_pod_serves_a_part_of_the_api", play: extension::metrics },
     Scenario { name: "webhooks_in_a_pod_are_asked", play: extension::admission },
