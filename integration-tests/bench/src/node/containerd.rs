@@ -53,7 +53,7 @@ impl Containerd {
         let command = super::pods::SLEEP.map(str::to_owned).to_vec();
         let pause = Image { name: PAUSE.to_owned(), command, ..busybox.clone() };
         let archive = images::save(&[busybox, pause], &self.directory, "images")?;
-        self.ctr("k8s.io", &["images", "import", &archive.display().to_string()])
+        self.ctr("k8s.io", &["images", "import", &archive.display().to_string()]).map(drop)
     }
 
     /// Pulls an image by `ctr` and removes it again; gives how long the pull took.
@@ -66,17 +66,20 @@ impl Containerd {
         Ok(elapsed)
     }
 
-    /// Its content is gone when this returns.
+    /// Its content is gone when this returns. That takes its name by digest too.
     pub(super) fn remove(&self, namespace: &str, image: &str) -> Result<()> {
-        self.ctr(namespace, &["images", "rm", "--sync", image])
+        let repository = image.rsplit_once(':').map_or(image, |(repository, _)| repository);
+        let listed = self.ctr(namespace, &["images", "ls", "--quiet"])?;
+        let names: Vec<&str> = listed.lines().filter(|name| name.starts_with(repository)).collect();
+        self.ctr(namespace, &[&["images", "rm", "--sync"], &names[..]].concat()).map(drop)
     }
 
     /// On the host, since its loopback is not ours.
-    fn ctr(&self, namespace: &str, arguments: &[&str]) -> Result<()> {
+    fn ctr(&self, namespace: &str, arguments: &[&str]) -> Result<String> {
         let (host, socket) = (self.host.namespace_path(), self.socket());
         let (host, socket) = (format!("--net={}", host.display()), socket.display().to_string());
         let ctr = [host.as_str(), "--", "ctr", "--address", socket.as_str(), "--namespace", namespace];
-        run("nsenter", &[&ctr[..], arguments].concat()).map(drop)
+        run("nsenter", &[&ctr[..], arguments].concat())
     }
 }
 

@@ -86,7 +86,10 @@ async fn play(plan: &Plan, cluster: &mut Cluster) -> Result<(Vec<Figure>, Vec<Ro
         at_once.add((ours, theirs));
         for_each_pod.push(memory);
     }
-    let mut figures = vec![Figure::new("agent at rest", megabytes(at_rest), "MB", Some(20.0))];
+    let mut figures = vec![
+        Figure::new("agent at rest", megabytes(at_rest.resident), "MB", Some(20.0)),
+        Figure::new("the same without pages of the program's files", megabytes(at_rest.anonymous), "MB", None),
+    ];
     let memory = for_each_pod.iter().sum::<f64>() / for_each_pod.len() as f64;
     figures.push(Figure::new("agent for each pod", memory, "kB", None));
     figures.iter().for_each(figure::print_figure);
@@ -103,7 +106,7 @@ struct Node {
     containerd: Containerd,
     pods: Pods,
     cri: Cri,
-    _registry: Registry,
+    registry: Registry,
 }
 
 impl Node {
@@ -123,17 +126,17 @@ impl Node {
         let cgroup = format!("/{}-cri", cluster.plan.prefix);
         let cri = Cri::connect(&containerd.socket(), directory.join("cri-logs"), cgroup).await?;
         let agent = u32::try_from(cluster.workers[0].process()?.pid()).context("a process id")?;
-        Ok(Node { agent, containerd, pods: Pods::prepare(connection).await?, cri, _registry: registry })
+        Ok(Node { agent, containerd, pods: Pods::prepare(connection).await?, cri, registry })
     }
 
     fn containerd(&self) -> Result<u32> {
         u32::try_from(self.containerd.process.pid()).context("a process id")
     }
 
-    /// Memory of an agent that has nothing to do, in bytes.
-    async fn rest(&self) -> Result<u64> {
+    /// What an agent uses that has nothing to do.
+    async fn rest(&self) -> Result<Usage> {
         sleep(SETTLE).await;
-        Ok(Usage::of(self.agent)?.resident)
+        Usage::of(self.agent)
     }
 
     /// So many pods of ours, and then of the plugin's.
@@ -154,7 +157,7 @@ impl Node {
     async fn at_once(&mut self, count: usize) -> Result<(Started, Started, f64)> {
         let before = self.rest().await?;
         let ours = self.pods.run(count).await?;
-        let memory = self.rest().await?.saturating_sub(before);
+        let memory = self.rest().await?.resident.saturating_sub(before.resident);
         self.pods.clear().await?;
         let theirs = self.cri.run(count).await?;
         self.cri.clear().await?;
@@ -168,12 +171,15 @@ impl Node {
         let [mut ours, mut cri, mut ctr, mut memory, mut cri_memory] = <[Vec<Value>; 5]>::default();
         for _ in 0..plan.rounds.max(1) {
             ctr.push(rate(self.containerd.pull(&image)?));
+            self.registry.check_pulled("ctr")?;
             let containerd = [self.containerd()?];
             let (took, most) = peak(&containerd, self.cri.pull(&image)).await?;
+            self.registry.check_pulled("the CRI plugin")?;
             cri.push(rate(took));
             cri_memory.push(most);
             let processes = [containerd[0], self.agent];
             let (started, most) = peak(&processes, self.pods.run_image(&image, 1)).await?;
+            self.registry.check_pulled("the agent")?;
             ours.push(rate(started.elapsed));
             memory.push(most);
             self.pods.clear().await?;

@@ -5,8 +5,9 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
@@ -42,6 +43,8 @@ struct Content {
     media_type: &'static str,
     path: PathBuf,
     size: u64,
+    /// Since that was last looked at.
+    was_asked_for: AtomicBool,
 }
 
 impl Content {
@@ -51,7 +54,10 @@ impl Content {
 }
 
 /// A registry that answers until it is dropped.
-pub(super) struct Registry(JoinHandle<()>);
+pub(super) struct Registry {
+    contents: Contents,
+    serving: JoinHandle<()>,
+}
 
 impl Registry {
     /// Makes an image with so many megabytes of files, and serves it. Must be called within a runtime.
@@ -61,12 +67,21 @@ impl Registry {
         let listener = inside(&host.namespace_path(), || TcpListener::bind(ADDRESS).context("listen as a registry"))?;
         listener.set_nonblocking(true).context("listen as a registry")?;
         let listener = tokio::net::TcpListener::from_std(listener).context("listen as a registry")?;
-        let router = Router::new().fallback(answer).with_state(contents);
-        Ok(Registry(tokio::spawn(async move {
+        let router = Router::new().fallback(answer).with_state(contents.clone());
+        let serving = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
                 tracing::warn!(%error, "the registry has ended");
             }
-        })))
+        });
+        Ok(Registry { contents, serving })
+    }
+
+    /// An error unless all layers were asked for since the last call: who had them already would seem very fast.
+    pub(super) fn check_pulled(&self, by: &str) -> Result<()> {
+        let layers = self.contents.iter().filter(|content| content.media_type == LAYER);
+        let pulled = layers.filter(|layer| layer.was_asked_for.swap(false, Ordering::Relaxed)).count();
+        ensure!(pulled == LAYERS, "{by} has pulled {pulled} of {LAYERS} layers");
+        Ok(())
     }
 
     /// What the image is called.
@@ -77,7 +92,7 @@ impl Registry {
 
 impl Drop for Registry {
     fn drop(&mut self) {
-        self.0.abort();
+        self.serving.abort();
     }
 }
 
@@ -92,6 +107,7 @@ async fn answer(State(contents): State<Contents>, uri: Uri) -> Response {
         digest => contents.iter().find(|content| content.digest == digest),
     };
     let Some(content) = found else { return refusal(StatusCode::NOT_FOUND) };
+    content.was_asked_for.store(true, Ordering::Relaxed);
     let Ok(file) = tokio::fs::File::open(&content.path).await else {
         return refusal(StatusCode::INTERNAL_SERVER_ERROR);
     };
@@ -132,7 +148,13 @@ fn document(path: &Path, media_type: &'static str, value: &Value) -> Result<Cont
     std::fs::write(path, &text).with_context(|| format!("write {}", path.display()))?;
     let mut digest = Sha256::new();
     digest.update(&text);
-    Ok(Content { digest: named(digest), media_type, path: path.to_owned(), size: text.len() as u64 })
+    Ok(Content {
+        digest: named(digest),
+        media_type,
+        path: path.to_owned(),
+        size: text.len() as u64,
+        was_asked_for: false.into(),
+    })
 }
 
 /// One file as large as that, and in the first layer a program to run. Also gives the digest of what is packed.
@@ -148,7 +170,8 @@ fn layer(path: &Path, number: usize, size: u64) -> Result<(Content, String)> {
     tar.append_data(&mut header(size), format!("data-{number}"), Noise(number as u64 + 1).take(size))?;
     let Digesting { into: packed, digest: unpacked, .. } = tar.into_inner()?;
     let Digesting { digest, size, .. } = packed.finish()?;
-    let content = Content { digest: named(digest), media_type: LAYER, path: path.to_owned(), size };
+    let content =
+        Content { digest: named(digest), media_type: LAYER, path: path.to_owned(), size, was_asked_for: false.into() };
     Ok((content, named(unpacked)))
 }
 
