@@ -11,6 +11,10 @@ use serde_json::{Value, json};
 use xebec_api::Object;
 use xebec_scheduler::{Candidate, Decision, Snapshot};
 
+/// That of masters: where nodes lie in memory decides how quickly they are ranked.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 const NODES: usize = 5000;
 const PODS_A_NODE: usize = 30;
 const WORKLOADS: usize = 500;

@@ -82,6 +82,16 @@ struct IdentityPods {
 /// A namespace and a label that all pods of a selection have, as far as it names any.
 type SelectionKey = (Option<String>, Option<(String, String)>);
 
+/// By tally, then by node: who ranks nodes asks one tally about thousands of them, of which few have any.
+#[derive(Default)]
+struct Counts(BTreeMap<Tally, BTreeMap<NodeId, i64>>);
+
+impl Counts {
+    fn change(&mut self, node: NodeId, tally: Tally, by: i64) {
+        bump(self.0.entry(tally).or_default(), node, by);
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Census {
     by_identity: BTreeMap<Arc<Identity>, IdentityPods>,
@@ -94,7 +104,7 @@ pub(crate) struct Census {
     /// How many pods have a rule, by its tally.
     holders: BTreeMap<Tally, i64>,
     namespaces: BTreeMap<String, StringMap>,
-    counts: Vec<BTreeMap<Tally, i64>>,
+    counts: Counts,
     last: Tally,
 }
 
@@ -123,12 +133,9 @@ impl Census {
 
     fn count(&mut self, node: NodeId, member: &Member, change: i64) {
         let Some(group) = self.by_identity.get_mut(&*member.identity) else { return };
-        if self.counts.len() <= node {
-            self.counts.resize_with(node + 1, BTreeMap::new);
-        }
         bump(&mut group.nodes, node, change);
         for tally in group.matched.iter().chain(member.held.iter()) {
-            bump(&mut self.counts[node], *tally, change);
+            self.counts.change(node, *tally, change);
         }
         for tally in &*member.held {
             bump(&mut self.holders, *tally, change);
@@ -137,7 +144,7 @@ impl Census {
 
     /// How many pods of a node a tally counts.
     pub(crate) fn on(&self, node: NodeId, tally: Tally) -> i64 {
-        self.counts.get(node).and_then(|counts| counts.get(&tally)).copied().unwrap_or(0)
+        self.counts.0.get(&tally).and_then(|nodes| nodes.get(&node)).copied().unwrap_or(0)
     }
 
     /// Whether a tally counts this pod.
@@ -161,7 +168,7 @@ impl Census {
             }
             // It is the highest so far, so they stay in order.
             group.matched.push(tally);
-            group.nodes.iter().for_each(|(node, pods)| bump(&mut self.counts[*node], tally, *pods));
+            group.nodes.iter().for_each(|(node, pods)| self.counts.change(*node, tally, *pods));
         }
         let selection: Arc<[PodSelector]> = selection.into();
         self.by_key.entry(selection_key).or_default().push(selection.clone());
@@ -247,8 +254,8 @@ impl Census {
             return false;
         }
         for (node, pods) in &group.nodes {
-            before.iter().for_each(|tally| bump(&mut self.counts[*node], *tally, -pods));
-            group.matched.iter().for_each(|tally| bump(&mut self.counts[*node], *tally, *pods));
+            before.iter().for_each(|tally| self.counts.change(*node, *tally, -pods));
+            group.matched.iter().for_each(|tally| self.counts.change(*node, *tally, *pods));
         }
         true
     }
@@ -262,7 +269,7 @@ impl Census {
         self.by_key.retain(|_, known| !known.is_empty());
         let used: BTreeSet<Tally> = self.selections.values().chain(self.holders.keys()).copied().collect();
         self.by_identity.values_mut().for_each(|group| group.matched.retain(|tally| used.contains(tally)));
-        self.counts.iter_mut().for_each(|counts| counts.retain(|tally, _| used.contains(tally)));
+        self.counts.0.retain(|tally, _| used.contains(tally));
     }
 }
 

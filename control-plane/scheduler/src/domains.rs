@@ -1,6 +1,7 @@
 //! One rule over many nodes, counted: what each domain has, kept true node by node.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use xebec_api::fit::Demand;
 
@@ -22,7 +23,7 @@ pub(crate) enum NodeDomain {
 
 pub(crate) struct Domains {
     pub(crate) term: Term,
-    topology: Topology,
+    topology: Arc<Topology>,
     /// The nodes whose pods count.
     counted: Vec<bool>,
     sums: Vec<i64>,
@@ -35,12 +36,13 @@ pub(crate) struct Domains {
 
 impl Domains {
     pub(crate) fn new(term: &Term, terms: &[Term], demand: &Demand, snapshot: &Snapshot) -> Self {
-        let topology = Topology::new(&term.topology_key, snapshot);
+        let topology = snapshot.topologies.get(&term.topology_key, snapshot);
+        let needed: Vec<_> = term.needs(terms).map(|key| snapshot.topologies.get(key, snapshot)).collect();
         let mut counted = vec![false; snapshot.capacity()];
         let mut is_open = vec![false; topology.values()];
         for (id, node, offer) in snapshot.offers() {
             let Some(domain) = topology.domain(id) else { continue };
-            counted[id] = term.counts(terms, demand, node, offer);
+            counted[id] = needed.iter().all(|other| other.domain(id).is_some()) && term.counts(demand, node, offer);
             is_open[domain] |= counted[id];
         }
         let open = is_open.into_iter().filter(|is_open| *is_open).count();

@@ -33,6 +33,7 @@ mod node;
 mod peers;
 mod preemption;
 mod ranking;
+mod rows;
 mod schedule;
 pub mod score;
 mod snapshot;

@@ -101,6 +101,12 @@ pub struct NodeState {
     pub host_ports: Vec<HostPort>,
     /// Pods of each spreading group.
     pub groups: BTreeMap<u64, u32>,
+    /// A bit for each of them. Most groups are not on most nodes, and this says so without a look elsewhere in memory.
+    group_bits: u128,
+}
+
+fn bit_of(group: u64) -> u128 {
+    1 << (group % u64::from(u128::BITS))
 }
 
 impl NodeState {
@@ -113,6 +119,7 @@ impl NodeState {
             assumed: (0, 0),
             host_ports: Vec::new(),
             groups: BTreeMap::new(),
+            group_bits: 0,
         }
     }
 
@@ -121,6 +128,7 @@ impl NodeState {
         self.assumed = (self.assumed.0.saturating_add(usage.assumed.0), self.assumed.1.saturating_add(usage.assumed.1));
         self.host_ports.extend(usage.host_ports.iter().cloned());
         *self.groups.entry(usage.group).or_default() += 1;
+        self.group_bits |= bit_of(usage.group);
     }
 
     pub(crate) fn remove(&mut self, usage: &Usage) {
@@ -134,6 +142,7 @@ impl NodeState {
         let left = self.groups.get(&usage.group).copied().unwrap_or(0).saturating_sub(1);
         if left == 0 {
             self.groups.remove(&usage.group);
+            self.group_bits = self.groups.keys().fold(0, |bits, group| bits | bit_of(*group));
         } else {
             self.groups.insert(usage.group, left);
         }
@@ -146,6 +155,6 @@ impl NodeState {
 
     /// Pods of a spreading group on this node.
     pub fn in_group(&self, group: u64) -> u32 {
-        self.groups.get(&group).copied().unwrap_or(0)
+        if self.group_bits & bit_of(group) == 0 { 0 } else { self.groups.get(&group).copied().unwrap_or(0) }
     }
 }

@@ -173,7 +173,7 @@ struct Trial<'a> {
     demand: &'a Demand,
     id: NodeId,
     node: NodeState,
-    /// Rules over many nodes, where the node is for them, and what is gone of what counts there.
+    /// Required rules over many nodes, where the node is for them, and what is gone of what counts there.
     domains: Vec<(&'a Domains, NodeDomain, i64)>,
     /// The pods, wherever they are, that have claims of the pod for themselves, and whether they still do.
     holders: BTreeMap<&'a str, bool>,
@@ -181,7 +181,8 @@ struct Trial<'a> {
 
 impl<'a> Trial<'a> {
     fn new(search: &Search<'a>, id: NodeId, node: &NodeState) -> Self {
-        let domains = search.ranking.node_domains(id).map(|(domains, domain)| (domains, domain, 0)).collect();
+        let required = search.ranking.node_domains(id).filter(|(domains, _)| domains.term.is_required());
+        let domains = required.map(|(domains, domain)| (domains, domain, 0)).collect();
         let (snapshot, filters, demand) = (search.snapshot, &search.ranking.filters, search.demand);
         let holders = demand.volumes.iter().flat_map(holders).map(|uid| (&**uid, true)).collect();
         Self { snapshot, filters, demand, id, node: node.clone(), domains, holders }

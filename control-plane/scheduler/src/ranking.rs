@@ -5,7 +5,7 @@
 //! node is to look at the first of each row; when a pod has come to a zone, or gone, no other node of it must be looked at again.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use xebec_api::fit::Demand;
@@ -16,16 +16,17 @@ use crate::decision::Reason;
 use crate::domains::{Domains, NodeDomain};
 use crate::filter::Filters;
 use crate::node::{NodeState, Offer};
+use crate::rows::{Rank, Rows};
 use crate::score;
 use crate::score::beside::{Preferences, Scale};
 use crate::snapshot::{NodeId, Snapshot};
 use crate::term::{self, DomainCounts, Term};
 
 /// All that is asked of a node beside others.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeClass {
     /// For each rule.
-    node_domains: Box<[NodeDomain]>,
+    node_domains: Vec<NodeDomain>,
     taints: i64,
     node_affinity: i64,
 }
@@ -39,14 +40,13 @@ pub(crate) struct Ranking {
     /// The first node that it knows of.
     first: NodeId,
     /// For each node from there on what counts on it, for each rule.
-    counts: Vec<Box<[i64]>>,
+    counts: Vec<i64>,
     /// Where each node stands that fits by itself.
-    ranks: Vec<Option<(Arc<NodeClass>, i64)>>,
-    rows: Rows,
+    ranks: Vec<Option<Rank>>,
+    rows: Rows<NodeClass>,
+    /// Of the node that is being ranked; kept so that this allocates nothing.
+    class: NodeClass,
 }
-
-/// The nodes of each class, the best first.
-type Rows = BTreeMap<Arc<NodeClass>, BTreeSet<(Reverse<i64>, NodeId)>>;
 
 impl Ranking {
     /// For pods to which these rules apply. It knows no nodes until it has caught up.
@@ -77,12 +77,17 @@ impl Ranking {
         };
         self.domains = terms.iter().map(|term| Domains::new(term, terms, demand, snapshot)).collect();
         self.first = known.start;
-        self.counts = vec![vec![0; terms.len()].into_boxed_slice(); known.len()];
+        self.counts = vec![0; terms.len() * known.len()];
         self.ranks = vec![None; known.len()];
-        self.rows.clear();
+        self.rows = Rows::default();
         for id in known.filter(|id| snapshot.offer(*id).is_some()) {
             self.rank(demand, snapshot, id);
         }
+    }
+
+    /// Where the counts of a known node are.
+    fn counts_at(&self, index: usize) -> Range<usize> {
+        index * self.terms.len()..(index + 1) * self.terms.len()
     }
 
     /// Where a node is in the lists; one that is not known may be beyond them.
@@ -93,36 +98,30 @@ impl Ranking {
     fn rank(&mut self, demand: &Demand, snapshot: &Snapshot, id: NodeId) {
         // One that came since has no Node object, or all would begin anew.
         let at = self.index(id);
-        let (Some(counts), Some(rank)) = (self.counts.get_mut(at), self.ranks.get_mut(at)) else { return };
+        let Some(before) = self.ranks.get_mut(at).map(Option::take) else { return };
+        let counts = self.counts_at(at);
+        let counts = &mut self.counts[counts];
         for (domains, count) in self.domains.iter_mut().zip(counts.iter_mut()) {
             let now = domains.on(id, &snapshot.census);
             domains.change(id, now - *count);
             *count = now;
         }
-        if let Some((class, score)) = rank.take() {
-            leave(&mut self.rows, &class, (Reverse(score), id));
-        }
-        let Some((node, offer)) = snapshot.offer(id) else { return };
-        if self.filters.fits(demand, node) {
-            let node_domains =
-                self.domains.iter().zip(counts.iter()).map(|(domains, count)| domains.node_domain(id, *count));
-            let profile = &self.filters.profile;
-            let class = Arc::new(NodeClass::new(node_domains.collect(), demand, profile, node, offer));
-            let score = score::score(profile, demand, node);
-            self.rows.entry(class.clone()).or_default().insert((Reverse(score), id));
-            *rank = Some((class, score));
-        }
+        let Some((node, offer)) = snapshot.offer(id).filter(|(node, _)| self.filters.fits(demand, node)) else {
+            return before.into_iter().for_each(|before| self.rows.leave(id, before));
+        };
+        let node_domains =
+            self.domains.iter().zip(counts.iter()).map(|(domains, count)| domains.node_domain(id, *count));
+        let profile = &self.filters.profile;
+        self.class.set(node_domains, demand, profile, node, offer);
+        let score = score::score(profile, demand, node);
+        self.ranks[at] = Some(self.rows.enter(id, before, &self.class, score));
     }
 
     /// The best node.
     pub(crate) fn best(&self) -> Option<NodeId> {
-        let rows = self.rows.iter().filter(|(class, _)| term::objection(self.views(class)).is_none());
-        let firsts: Vec<(Preferences, i64, NodeId)> = rows
-            .filter_map(|(class, row)| {
-                let (Reverse(score), id) = row.first()?;
-                Some((self.preferences(class), *score, *id))
-            })
-            .collect();
+        let firsts = self.rows.firsts().filter(|(class, ..)| term::objection(self.views(class)).is_none());
+        let firsts: Vec<(Preferences, i64, NodeId)> =
+            firsts.map(|(class, score, id)| (self.preferences(class), score, id)).collect();
         let scale = Scale::of(firsts.iter().map(|(preferences, ..)| *preferences));
         let weights = &self.filters.profile.weights;
         let total = |(preferences, score, id): &(Preferences, i64, NodeId)| {
@@ -133,8 +132,8 @@ impl Ranking {
 
     /// Whether a node would do.
     pub(crate) fn accepts(&self, id: NodeId) -> bool {
-        let rank = self.ranks.get(self.index(id)).and_then(Option::as_ref);
-        rank.is_some_and(|(class, _)| term::objection(self.views(class)).is_none())
+        let rank = self.ranks.get(self.index(id)).copied().flatten();
+        rank.is_some_and(|rank| term::objection(self.views(self.rows.class(rank))).is_none())
     }
 
     /// Why a node would not do; nothing if it would.
@@ -150,7 +149,8 @@ impl Ranking {
 
     /// Where a node is for each rule.
     pub(crate) fn node_domains(&self, id: NodeId) -> impl Iterator<Item = (&Domains, NodeDomain)> + Clone {
-        let counts = self.counts.get(self.index(id)).map_or(&[][..], |counts| &**counts);
+        let at = self.index(id);
+        let counts = if at < self.ranks.len() { &self.counts[self.counts_at(at)] } else { &[] };
         self.domains.iter().zip(counts).map(move |(domains, count)| (domains, domains.node_domain(id, *count)))
     }
 
@@ -169,29 +169,20 @@ impl Ranking {
 }
 
 impl NodeClass {
-    fn new(
-        node_domains: Box<[NodeDomain]>,
+    fn set(
+        &mut self,
+        node_domains: impl Iterator<Item = NodeDomain>,
         demand: &Demand,
         profile: &Profile,
         node: &NodeState,
         offer: &Offer,
-    ) -> Self {
+    ) {
         let unwanted = |taint: &&crate::node::Taint| !demand.tolerates(&taint.key, &taint.value, &taint.effect);
         let added = profile.added_affinity.iter().flat_map(|added| added.preferred.iter());
         let liked = demand.preferred.iter().chain(added).filter(|(_, term)| term.matches(&offer.labels, &node.name));
-        Self {
-            node_domains,
-            taints: offer.soft_taints.iter().filter(unwanted).count() as i64,
-            node_affinity: liked.map(|(weight, _)| i64::from(*weight)).sum(),
-        }
-    }
-}
-
-fn leave(rows: &mut Rows, class: &Arc<NodeClass>, node: (Reverse<i64>, NodeId)) {
-    if let Some(row) = rows.get_mut(class) {
-        row.remove(&node);
-        if row.is_empty() {
-            rows.remove(class);
-        }
+        self.node_domains.clear();
+        self.node_domains.extend(node_domains);
+        self.taints = offer.soft_taints.iter().filter(unwanted).count() as i64;
+        self.node_affinity = liked.map(|(weight, _)| i64::from(*weight)).sum();
     }
 }

@@ -14,7 +14,7 @@ use crate::classes::Classes;
 use crate::decision::Effect;
 use crate::node::{NodeState, Offer, Usage};
 use crate::peers::Peers;
-use crate::topology::ZONE;
+use crate::topology::{Topologies, ZONE};
 
 /// Position of a node in the snapshot. Positions are used again after a node has gone.
 pub(crate) type NodeId = usize;
@@ -47,6 +47,9 @@ impl PlacedPod {
     }
 }
 
+/// Pods by their priority and uid.
+type Residents = BTreeMap<(i32, Arc<str>), Box<PlacedPod>>;
+
 /// Nodes, and the pods bound or about to be bound to them.
 #[derive(Default)]
 pub struct Snapshot {
@@ -55,11 +58,13 @@ pub struct Snapshot {
     ids: BTreeMap<Arc<str>, NodeId>,
     /// How many of them have a Node object.
     pub(crate) offering: usize,
-    pods: BTreeMap<Arc<str>, PlacedPod>,
+    /// The node and priority of each pod, by its uid.
+    pods: BTreeMap<Arc<str>, (NodeId, i32)>,
     /// The pods of each node, the least important first.
-    residents: Vec<BTreeSet<(i32, Arc<str>)>>,
+    residents: Vec<Residents>,
     /// Whether nodes are in more than one zone, once somebody has asked.
     has_zones: Option<bool>,
+    pub(crate) topologies: Topologies,
     pub(crate) census: Census,
     pub(crate) changes: Changes,
     /// How much of the changes the caller knows.
@@ -121,7 +126,7 @@ impl Snapshot {
         if pod.phase.is_final() {
             return self.remove_pod(&meta.uid);
         }
-        let known = self.pods.get(meta.uid.as_str());
+        let known = self.placed(&meta.uid);
         if known.is_some_and(|placed| self.is_same(placed, node, meta, pod)) {
             return Effect::None;
         }
@@ -139,10 +144,10 @@ impl Snapshot {
 
     /// A pod is gone, or its binding failed.
     pub fn remove_pod(&mut self, uid: &str) -> Effect {
-        let Some((uid, placed)) = self.pods.remove_entry(uid) else { return Effect::None };
+        let Some((uid, (node, priority))) = self.pods.remove_entry(uid) else { return Effect::None };
+        let Some(placed) = self.residents[node].remove(&(priority, uid)) else { return Effect::None };
         self.node_mut(placed.node).remove(&placed.usage);
         self.census.remove(placed.node, &placed.member);
-        self.residents[placed.node].remove(&(placed.priority, uid));
         self.changes.note(placed.node);
         self.drop_if_unused(placed.node);
         Effect::PodGone
@@ -150,15 +155,16 @@ impl Snapshot {
 
     /// A pod that was to go for another could not be made to.
     pub fn spare_pod(&mut self, uid: &str) {
-        if let Some(placed) = self.pods.get_mut(uid).filter(|placed| placed.assignment == Assignment::Preempted) {
+        if let Some(placed) = self.placed_mut(uid).filter(|placed| placed.assignment == Assignment::Preempted) {
             placed.assignment = Assignment::Bound;
-            self.changes.note(placed.node);
+            let node = placed.node;
+            self.changes.note(node);
         }
     }
 
     /// A pod that was placed cannot be bound yet. Its place is kept for it, but a more important pod takes that without having it go.
     pub fn keep_place(&mut self, uid: &str) {
-        if let Some(placed) = self.pods.get_mut(uid).filter(|placed| placed.assignment == Assignment::Bound) {
+        if let Some(placed) = self.placed_mut(uid).filter(|placed| placed.assignment == Assignment::Bound) {
             placed.assignment = Assignment::Nominated;
         }
     }
@@ -183,7 +189,7 @@ impl Snapshot {
 
     /// The node on which a pod counts: where it is, or is to be.
     pub fn node_of(&self, uid: &str) -> Option<&Arc<str>> {
-        self.pods.get(uid).map(|placed| &self.node(placed.node).name)
+        self.pods.get(uid).map(|(node, _)| &self.node(*node).name)
     }
 
     /// A namespace has these labels now, or is gone.
@@ -247,13 +253,19 @@ impl Snapshot {
     }
 
     pub(crate) fn placed(&self, uid: &str) -> Option<&PlacedPod> {
-        self.pods.get(uid)
+        let (uid, (node, priority)) = self.pods.get_key_value(uid)?;
+        self.residents[*node].get(&(*priority, uid.clone())).map(Box::as_ref)
+    }
+
+    fn placed_mut(&mut self, uid: &str) -> Option<&mut PlacedPod> {
+        let (uid, (node, priority)) = self.pods.get_key_value(uid)?;
+        self.residents[*node].get_mut(&(*priority, uid.clone())).map(Box::as_mut)
     }
 
     /// The pods of a node that are less important than `priority`, the least important first.
     pub(crate) fn below(&self, node: NodeId, priority: i32) -> impl Iterator<Item = (&Arc<str>, &PlacedPod)> {
-        let residents = self.residents.get(node).into_iter().flatten().take_while(move |(own, _)| *own < priority);
-        residents.filter_map(move |(_, uid)| Some((uid, self.pods.get(uid)?)))
+        let residents = self.residents.get(node).into_iter().flatten().take_while(move |((own, _), _)| *own < priority);
+        residents.map(|((_, uid), placed)| (uid, &**placed))
     }
 
     /// Whether nodes are in more than one zone.
@@ -274,23 +286,25 @@ impl Snapshot {
         self.node_mut(node).add(&usage);
         let member = self.census.add(node, Identity::of(meta), pod.demand.pod_rules.as_deref());
         let uid: Arc<str> = meta.uid.as_str().into();
-        self.residents[node].insert((pod.priority, uid.clone()));
+        self.pods.insert(uid.clone(), (node, pod.priority));
         self.changes.note(node);
         let created = meta.creation_timestamp.as_deref().map(Into::into);
         let (name, priority) = (meta.name.as_str().into(), pod.priority);
-        self.pods.insert(uid, PlacedPod { node, usage, member, name, priority, created, assignment });
+        let placed = PlacedPod { node, usage, member, name, priority, created, assignment };
+        self.residents[node].insert((priority, uid), Box::new(placed));
     }
 
     /// Has a pod go for another. Who was only to come does not come.
     pub(crate) fn mark_preempted(&mut self, uid: &str) {
-        let Some(placed) = self.pods.get_mut(uid) else { return };
+        let Some(placed) = self.placed_mut(uid) else { return };
         if placed.assignment == Assignment::Nominated {
             self.remove_pod(uid);
             self.has_freed = true;
             return;
         }
         placed.assignment = Assignment::Preempted;
-        self.budgets.spend(&placed.member.identity);
+        let identity = placed.member.identity.clone();
+        self.budgets.spend(&identity);
     }
 
     fn node_mut(&mut self, id: NodeId) -> &mut NodeState {
@@ -310,7 +324,7 @@ impl Snapshot {
             }
             None => {
                 self.nodes.push(state);
-                self.residents.push(BTreeSet::new());
+                self.residents.push(Residents::new());
                 self.nodes.len() - 1
             }
         };

@@ -184,14 +184,18 @@ impl Term {
         if let Rule::Spread(spread) = &self.rule { Some(spread) } else { None }
     }
 
-    /// Whether the pods of a node count. For spreading it must have the labels of all constraints of the same sort, and be one that
-    /// the pod could go to, as far as the constraint says so.
-    pub(crate) fn counts(&self, terms: &[Term], demand: &Demand, node: &NodeState, offer: &Offer) -> bool {
+    /// The labels that a node must have for its pods to count: for spreading, those of all constraints of the same sort.
+    pub(crate) fn needs<'a>(&'a self, terms: &'a [Term]) -> impl Iterator<Item = &'a str> {
+        let sort = |term: &Term| term.spread().map(|spread| spread.is_required);
+        let same = terms.iter().filter(move |term| sort(self).is_some() && sort(term) == sort(self));
+        same.map(|term| term.topology_key.as_str())
+    }
+
+    /// Whether the pods of a node count that has these labels. For spreading it must be one that the pod could go to, as far as the
+    /// constraint says so.
+    pub(crate) fn counts(&self, demand: &Demand, node: &NodeState, offer: &Offer) -> bool {
         let Some(spread) = self.spread() else { return true };
-        let is_same_sort = |term: &&Term| term.spread().is_some_and(|other| other.is_required == spread.is_required);
-        let is_labelled = |term: &Term| offer.labels.contains_key(&term.topology_key);
-        terms.iter().filter(is_same_sort).all(is_labelled)
-            && (!spread.honors_affinity || demand.selects(&offer.labels, &node.name))
+        (!spread.honors_affinity || demand.selects(&offer.labels, &node.name))
             && (!spread.honors_taints || filter::untolerated(demand, offer).is_none())
     }
 }

@@ -1,11 +1,29 @@
 //! Which nodes belong together: those that have the same value of a label.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::snapshot::{NodeId, Snapshot};
 
 /// The label that names a node's zone.
 pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// Topologies that are kept. Nearly all rules are about zones or hosts.
+const KEPT: usize = 16;
+
+/// Those that were asked for since a node last changed, by their keys: all classes of pods share them.
+#[derive(Default)]
+pub(crate) struct Topologies(Mutex<(u64, BTreeMap<String, Arc<Topology>>)>);
+
+impl Topologies {
+    pub(crate) fn get(&self, key: &str, snapshot: &Snapshot) -> Arc<Topology> {
+        let (era, known) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if std::mem::replace(era, snapshot.changes.era()) != *era || known.len() > KEPT {
+            known.clear();
+        }
+        known.entry(key.to_owned()).or_insert_with(|| Arc::new(Topology::new(key, snapshot))).clone()
+    }
+}
 
 /// The nodes by their values of one label. The values are numbered.
 pub(crate) struct Topology {
@@ -15,7 +33,7 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    pub(crate) fn new(key: &str, snapshot: &Snapshot) -> Self {
+    fn new(key: &str, snapshot: &Snapshot) -> Self {
         let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
         let (mut domains, mut sizes) = (Vec::new(), Vec::new());
         for (id, _, offer) in snapshot.offers() {

@@ -73,6 +73,8 @@ fn share(taken: i64, offered: i64) -> i64 {
     if offered <= 0 {
         return MAX;
     }
-    let share = i128::from(taken) * i128::from(MAX) / i128::from(offered);
-    i64::try_from(share.clamp(0, i128::from(MAX))).expect("clamped to the range of scores")
+    let taken = taken.clamp(0, offered);
+    // Only petabytes need the slow division.
+    let wide = || (i128::from(taken) * i128::from(MAX) / i128::from(offered)) as i64;
+    taken.checked_mul(MAX).map_or_else(wide, |parts| parts / offered)
 }

@@ -1,0 +1,78 @@
+//! Nodes in rows, a row for each class of them, the best of each first.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::snapshot::NodeId;
+
+/// Where a node stands.
+#[derive(Clone, Copy)]
+pub(crate) struct Rank {
+    row: u32,
+    score: i64,
+}
+
+struct Row<C> {
+    class: C,
+    nodes: BTreeSet<(Reverse<i64>, NodeId)>,
+}
+
+/// See the module's documentation. Rows have numbers, so that a node which stays in its row moves without a search for that.
+#[derive(Default)]
+pub(crate) struct Rows<C> {
+    rows: Vec<Row<C>>,
+    /// Of the rows that have nodes.
+    numbers: BTreeMap<C, u32>,
+    /// Of the others.
+    free: Vec<u32>,
+}
+
+impl<C: Clone + Ord> Rows<C> {
+    /// Puts a node where it belongs now; it leaves where it was `before`.
+    pub(crate) fn enter(&mut self, node: NodeId, before: Option<Rank>, class: &C, score: i64) -> Rank {
+        let row = match before {
+            Some(before) if self.class(before) == class => {
+                self.rows[before.row as usize].nodes.remove(&(Reverse(before.score), node));
+                before.row
+            }
+            _ => {
+                before.into_iter().for_each(|before| self.leave(node, before));
+                self.number(class)
+            }
+        };
+        self.rows[row as usize].nodes.insert((Reverse(score), node));
+        Rank { row, score }
+    }
+
+    pub(crate) fn leave(&mut self, node: NodeId, rank: Rank) {
+        let row = &mut self.rows[rank.row as usize];
+        row.nodes.remove(&(Reverse(rank.score), node));
+        if row.nodes.is_empty() {
+            self.numbers.remove(&row.class);
+            self.free.push(rank.row);
+        }
+    }
+
+    pub(crate) fn class(&self, rank: Rank) -> &C {
+        &self.rows[rank.row as usize].class
+    }
+
+    /// The class, score and id of the first of each row.
+    pub(crate) fn firsts(&self) -> impl Iterator<Item = (&C, i64, NodeId)> {
+        self.rows.iter().filter_map(|row| row.nodes.first().map(|(Reverse(score), id)| (&row.class, *score, *id)))
+    }
+
+    fn number(&mut self, class: &C) -> u32 {
+        if let Some(number) = self.numbers.get(class) {
+            return *number;
+        }
+        let row = Row { class: class.clone(), nodes: BTreeSet::new() };
+        let number = self.free.pop().unwrap_or(self.rows.len() as u32);
+        match self.rows.get_mut(number as usize) {
+            Some(empty) => *empty = row,
+            None => self.rows.push(row),
+        }
+        self.numbers.insert(class.clone(), number);
+        number
+    }
+}
