@@ -231,7 +231,7 @@ impl Projection {
     fn node(&mut self, change: &ObjectChange, now: Millis) -> Vec<Outgoing> {
         let Some(item) = self.network.node(change) else { return Vec::new() };
         let name = &*change.object.name;
-        self.neighbours.put(name, item.clone());
+        self.neighbours.put(name, item.clone(), self.network.node_count());
         match self.neighbours.due(now) {
             due if due.is_empty() => to_each(change.revision, vec![(name.to_owned(), item)]),
             due => to_all(change.revision, due),

@@ -89,6 +89,10 @@ impl Network {
         self.services.is_empty() && self.slices.is_empty() && self.serving.is_empty()
     }
 
+    pub(super) fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// The whole state.
     pub(super) fn all(&self) -> Vec<Item> {
         let nodes = self.nodes.values().cloned().map(Item::Node);
