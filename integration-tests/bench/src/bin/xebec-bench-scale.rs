@@ -7,6 +7,10 @@ use clap::Parser;
 use xebec_bench::rig::program;
 use xebec_bench::scale::{Plan, measure};
 
+/// What the simulated nodes save is left to the masters.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// Three masters with simulated nodes: joining, rest, the start of a pod, lost nodes
 #[derive(Parser)]
 #[command(name = "cargo xtask bench scale")]

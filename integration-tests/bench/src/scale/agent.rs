@@ -261,9 +261,11 @@ impl Agent {
         if self.lock().pods.insert(uid.clone(), (namespace.clone(), name.clone())).is_none() {
             self.shared.awaited.has_come(&name);
         }
+        if pod["status"]["phase"] == "Running" {
+            return Ok(None);
+        }
         let status_json = running(pod, &nodes::address(self.number).to_string()).to_string().into();
-        let is_known = pod["status"]["phase"] == "Running";
-        Ok((!is_known).then_some(Up::PodStatus(PodStatus { namespace, name, uid, status_json })))
+        Ok(Some(Up::PodStatus(PodStatus { namespace, name, uid, status_json })))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

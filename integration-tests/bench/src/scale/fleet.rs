@@ -3,21 +3,25 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{Instant, sleep};
 use xebec_proto::endpoint::Endpoint;
 use xebec_proto::token::JoinToken;
+use xebec_store::world::Timely;
 
 use super::agent::Agent;
 
 /// Connections that are made at the same time. With more, a machine that has masters and nodes on it is late for all of them.
 const AT_ONCE: usize = 64;
-const LOOK: Duration = Duration::from_millis(20);
+const LOOK: Duration = Duration::from_millis(100);
 /// Files that are no connections.
 const OTHER_FILES: u64 = 1_000;
 
@@ -63,7 +67,9 @@ impl PendingPods {
 pub(super) struct Fleet {
     pub(super) shared: Arc<Shared>,
     agents: Vec<(Arc<Agent>, AbortHandle)>,
-    tasks: JoinSet<Result<()>>,
+    tasks: FuturesUnordered<JoinHandle<Result<()>>>,
+    /// They come before the masters' requests: real nodes do not wait for their masters' processors to send a heartbeat.
+    _threads: Timely,
 }
 
 impl Fleet {
@@ -72,14 +78,18 @@ impl Fleet {
         allow_connections(count * masters.len())?;
         let (turns, awaited) = (Semaphore::new(AT_ONCE), PendingPods::default());
         let shared = Arc::new(Shared { token, masters, turns, awaited, sessions_ended: AtomicUsize::new(0) });
-        let mut tasks = JoinSet::new();
+        let threads = available_parallelism().map_or(1, usize::from);
+        let (threads, tasks) = (Timely::start("nodes", threads).context("start threads")?, FuturesUnordered::new());
         let agents = (0..count)
             .map(|number| {
                 let agent = Arc::new(Agent::new(number, shared.clone()));
-                (agent.clone(), tasks.spawn(agent.live()))
+                let task = threads.spawn(Box::pin(agent.clone().live()));
+                let abort = task.abort_handle();
+                tasks.push(task);
+                (agent, abort)
             })
             .collect();
-        Ok(Fleet { shared, agents, tasks })
+        Ok(Fleet { shared, agents, tasks, _threads: threads })
     }
 
     /// How many have joined.
@@ -121,7 +131,7 @@ impl Fleet {
 
     /// An error if a node was refused.
     fn check(&mut self) -> Result<()> {
-        while let Some(ended) = self.tasks.try_join_next() {
+        while let Some(ended) = self.tasks.next().now_or_never().flatten() {
             match ended {
                 // It was lost, as was wanted.
                 Err(error) if error.is_cancelled() => {}
