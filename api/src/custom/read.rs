@@ -125,13 +125,10 @@ impl Reader {
             (_, Some(word), None) => {
                 self.errors.push(FieldError::not_supported(&at, word, &Type::ALL.map(Type::as_str)));
             }
-            (_, Some(word), _) if out.int_or_string => {
-                let why = "must be empty if x-kubernetes-int-or-string is true";
-                self.errors.push(FieldError::invalid(&at, word, why));
-            }
             _ => {}
         }
-        of
+        // As in Kubernetes, either is taken whatever the type says: VolumeSnapshots have both.
+        of.filter(|_| !out.int_or_string)
     }
 
     fn fields(&mut self, schema: &Value, out: &mut Structural, path: &FieldPath, level: Level) {

@@ -325,3 +325,12 @@ fn an_object_that_needs_too_much_work_is_refused() {
     let refused = created(kind, json!({ "t": "a".repeat(10_000) }));
     assert!(refused.contains("call cost exceeds limit") || refused.contains("out of cost budget"), "{refused}");
 }
+
+/// As the definition of VolumeSnapshots has it.
+#[test]
+fn a_number_or_a_text_is_either_whatever_its_type_says() {
+    let kind = kind("{type: object, properties: {size: {type: string, x-kubernetes-int-or-string: true}}}");
+    assert_eq!(created(kind, json!({"size": "1Gi"})), NONE);
+    assert_eq!(created(kind, json!({"size": 1024})), NONE);
+    assert!(created(kind, json!({"size": true})).contains("spec.size"));
+}
