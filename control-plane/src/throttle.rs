@@ -52,6 +52,11 @@ mod tests {
         begun
     }
 
+    /// How many have begun when it has its turn.
+    async fn request(begun: Arc<AtomicUsize>) -> usize {
+        tokio::spawn(async move { begun.load(Ordering::Relaxed) }).await.unwrap()
+    }
+
     #[tokio::test]
     async fn a_request_waits_for_a_few_writes_and_no_write_for_the_end_of_another() {
         const WRITES: usize = 10_000;
@@ -61,8 +66,7 @@ mod tests {
         let mut before = begun.load(Ordering::Relaxed);
         assert!(before < WRITES / 2, "{before} have begun at once");
         while before < WRITES {
-            let counted = begun.clone();
-            let now = tokio::spawn(async move { counted.load(Ordering::Relaxed) }).await.unwrap();
+            let now = request(begun.clone()).await;
             assert!(now - before <= 4 * BURST, "a request has waited for {} writes", now - before);
             before = now;
         }

@@ -52,7 +52,11 @@ impl Session {
     /// Registers the session and welcomes the agent.
     pub(super) fn begin(shared: Arc<Shared>, user: Arc<User>, hello: Hello, outbox: Outbox) -> Result<Session, Status> {
         let node = hello.node_name.clone();
-        let interval = hello.takes_heartbeat_interval.then_some(shared.config.heartbeat_interval).unwrap_or_default();
+        let interval = if hello.takes_heartbeat_interval {
+            shared.config.heartbeat_interval
+        } else {
+            HeartbeatInterval::default()
+        };
         let hello = HelloNode::parse(&hello).map_err(Status::invalid_argument)?;
         let hello = hello.of_families(&shared.config.cluster_cidr);
         let node_changed = Arc::new(Notify::new());
