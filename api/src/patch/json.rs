@@ -3,7 +3,7 @@
 //! A patch is small, what it makes may not be: each `copy` can double the object, in size or in depth. So operations are
 //! applied one by one, and each is weighed before it is applied.
 
-use json_patch::{Patch, PatchOperation};
+use json_patch::{AddOperation, Patch, PatchOperation};
 use serde_json::Value;
 
 use crate::decode::{MAX_BYTES, MAX_DEPTH};
@@ -26,12 +26,10 @@ pub fn apply(object: &Value, patch: &Value) -> Result<Value, Status> {
     let Patch(operations) = serde::Deserialize::deserialize(patch).map_err(|error| malformed(patch, &error))?;
     let mut out = object.clone();
     let mut budget = Budget::default();
-    for (index, operation) in operations.iter().enumerate() {
-        if finds_nothing(operation, &out) {
-            continue;
-        }
-        budget.spend(operation, &out)?;
-        json_patch::patch(&mut out, std::slice::from_ref(operation))
+    for (index, operation) in operations.into_iter().enumerate() {
+        let Some(operation) = lenient(operation, &out) else { continue };
+        budget.spend(&operation, &out)?;
+        json_patch::patch(&mut out, &[operation])
             .map_err(|e| Status::new(Reason::Invalid, format!("operation {index} of the JSON patch: {}", e.kind)))?;
     }
     Ok(out)
@@ -44,13 +42,20 @@ fn malformed(patch: &Value, why: &serde_json::Error) -> Status {
     Status::new(reason, format!("malformed JSON patch: {why}"))
 }
 
-/// Whether this is a test for null of a member that is not there: absent is null, as Kubernetes has it. Clients add the first finalizer
-/// under this test.
-fn finds_nothing(operation: &PatchOperation, object: &Value) -> bool {
-    let PatchOperation::Test(test) = operation else { return false };
-    let path = test.path.as_str();
-    let holder = path.rsplit_once('/').and_then(|(holder, _)| object.pointer(holder));
-    test.value.is_null() && object.pointer(path).is_none() && holder.is_some_and(Value::is_object)
+/// A member that is not there is null, as Kubernetes has it. So a test for null holds, under which clients add the first finalizer; and it
+/// can be replaced, as the controllers of snapshots do with annotations. `None`: there is nothing to do.
+fn lenient(operation: PatchOperation, object: &Value) -> Option<PatchOperation> {
+    let is_absent = |path: &str| {
+        let holder = path.rsplit_once('/').and_then(|(holder, _)| object.pointer(holder));
+        object.pointer(path).is_none() && holder.is_some_and(Value::is_object)
+    };
+    match operation {
+        PatchOperation::Test(test) if test.value.is_null() && is_absent(test.path.as_str()) => None,
+        PatchOperation::Replace(replace) if is_absent(replace.path.as_str()) => {
+            Some(PatchOperation::Add(AddOperation { path: replace.path, value: replace.value }))
+        }
+        operation => Some(operation),
+    }
 }
 
 /// What the operations of one patch have cost so far.

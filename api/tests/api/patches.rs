@@ -234,3 +234,16 @@ proptest! {
         prop_assert_eq!(strategic("deploy", &out, &to_json(&new)), out);
     }
 }
+
+/// As the controllers of snapshots write the first annotation.
+#[test]
+fn a_json_patch_replaces_a_member_that_is_not_there() {
+    let object = json!({"metadata": {"name": "a"}, "items": []});
+    let replaced = |path: &str| {
+        let operations = json!([{"op": "replace", "path": path, "value": {"a": "b"}}]);
+        xebec_api::patch::json::apply(&object, &operations).ok().and_then(|out| out.pointer(path).cloned())
+    };
+    assert_eq!(replaced("/metadata/annotations"), Some(json!({"a": "b"})));
+    assert_eq!(replaced("/spec/annotations"), None, "what it is in must be there");
+    assert_eq!(replaced("/items/0"), None, "and so must an item");
+}
