@@ -35,7 +35,8 @@ struct FreeRanges<'a> {
 pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
     let cluster = world.settings().cluster_cidr;
     let waits = |node: &Entry| node.facts.node().is_some_and(|facts| lacks(&cluster, &facts.pod_cidrs));
-    if change.object.resource == Resource::NODES && change.after.is_none_or(waits) {
+    // One that has got its ranges may be the last of a batch.
+    if change.object.resource == Resource::NODES && (change.after.is_none() || change.sides().any(waits)) {
         keys.insert(Key::new(Controller::NodeIpam, ObjectRef::cluster(Resource::NODES, "")));
     }
 }

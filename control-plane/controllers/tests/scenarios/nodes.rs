@@ -299,6 +299,16 @@ fn nodes_get_the_lowest_free_ranges() {
     );
 }
 
+/// They are served 500 at a time, and nothing else may happen that reminds of the rest.
+#[test]
+fn all_of_many_nodes_that_wait_get_their_ranges() {
+    let mut cluster = Cluster::of((0..510).map(|number| node(&format!("n{number}"), "True")));
+    let cluster_cidr = "10.0.0.0/14".parse().unwrap();
+    xebec_controllers::choose(&mut cluster.world, xebec_controllers::Settings { cluster_cidr, ..support::settings() });
+    cluster.settle();
+    assert_eq!(cluster.all(Resource::NODES).iter().filter(|node| node["spec"]["podCIDR"].is_null()).count(), 0);
+}
+
 /// If one of a thousand that join were refused its range, all others would wait with it.
 #[test]
 fn a_node_that_changes_meanwhile_gets_its_range_all_the_same() {
