@@ -230,7 +230,6 @@ mod tests {
 
     use super::*;
 
-    /// Found by the simulation: a leader whose time was ahead of its predecessor's ended leases early.
     /// 150,000 pods with their Events take most of a gigabyte.
     #[test]
     fn snapshots_write_no_more_than_the_log_does_in_a_large_cluster_too() {
@@ -238,6 +237,7 @@ mod tests {
         assert_eq!([1, 30, 900].map(megabytes), [8, 30, 900]);
     }
 
+    /// Found by the simulation: a leader whose time was ahead of its predecessor's ended leases early.
     #[test]
     fn a_lease_lives_its_time_under_whoever_leads() {
         let (mut state, mut term_start, start) = (State::default(), TermStart::default(), Instant::now());
