@@ -81,12 +81,12 @@ impl ChildNames {
         Self { base, shift, next }
     }
 
-    /// Where there are no children to count on from, those of each generation of their owner have other names than those before: who keeps
-    /// logs by name does not mix them.
+    /// The children of each generation of their owner have other names than those before, even if these are gone: who keeps logs by name
+    /// does not mix them.
     #[must_use]
     pub(crate) fn of_generation(self, generation: i64) -> Self {
         let before = u64::try_from(generation.saturating_sub(1)).unwrap_or(0);
-        Self { next: if self.next == 0 { before.saturating_mul(A_GENERATION) % SUFFIXES } else { self.next }, ..self }
+        Self { next: self.next.max(before.saturating_mul(A_GENERATION) % SUFFIXES), ..self }
     }
 
     /// The next `count` names, passing over those taken.
@@ -139,14 +139,15 @@ mod tests {
     }
 
     #[test]
-    fn who_is_scaled_to_zero_and_back_has_other_children() {
+    fn who_is_scaled_down_and_back_has_other_children() {
         let of = |generation: i64, children: &[&str]| {
             let names = ChildNames::after("web", "u1", children.iter().copied());
             names.of_generation(generation).take(3, &|_| false)
         };
         assert_eq!(of(0, &[]), of(1, &[]));
         assert!(of(3, &[]).is_disjoint(&of(1, &[])));
-        assert_eq!(of(3, &["web-bbbbb"]), of(1, &["web-bbbbb"]), "they count on");
+        let first = ChildNames::after("web", "u1", [].into_iter()).take(1, &|_| false).pop_first().unwrap();
+        assert!(of(3, &[&first]).is_disjoint(&of(1, &[])), "one has stayed");
     }
 
     #[test]

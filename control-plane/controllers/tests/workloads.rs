@@ -113,7 +113,8 @@ impl Stage {
     /// The places that should have a pod, and for each pod which it has: of a StatefulSet its name, of a DaemonSet its node.
     fn places(&self) -> BTreeSet<String> {
         if self.workload.resource == Resource::STATEFUL_SETS {
-            return (0..self.spec()["replicas"].as_i64().unwrap()).map(|ordinal| format!("db-{ordinal}")).collect();
+            let (start, replicas) = (self.spec()["ordinals"]["start"].as_i64(), self.spec()["replicas"].as_i64());
+            return (0..replicas.unwrap()).map(|index| format!("db-{}", start.unwrap_or(0) + index)).collect();
         }
         let nodes = self.cluster.all(Resource::NODES);
         let open = nodes.iter().filter(|node| node["spec"]["taints"].as_array().is_none_or(Vec::is_empty));
@@ -133,8 +134,16 @@ impl Stage {
         served.intersection(&self.places()).cloned().collect()
     }
 
-    /// No decision takes away more than may be away.
+    /// No decision takes away more than may be away, or gives a place more pods than it may have: those that end count too.
     fn judge(&self, actions: &[Action]) {
+        let pods =
+            self.cluster.all(Resource::PODS).into_iter().chain(actions.iter().flat_map(singles).filter_map(made));
+        let mut places: Vec<String> =
+            pods.filter(|pod| pod["status"]["phase"] != "Failed").map(|pod| self.place(pod)).collect();
+        places.sort();
+        let surges = self.spec()["updateStrategy"]["rollingUpdate"]["maxSurge"].as_u64().is_some_and(|surge| surge > 0);
+        let most = 1 + usize::from(surges);
+        assert!(places.chunk_by(String::eq).all(|same| same.len() <= most), "{places:?} by {actions:?}");
         let doomed: BTreeSet<&ObjectRef> = actions.iter().flat_map(singles).filter_map(deleted).collect();
         let (before, after) = (self.served(&BTreeSet::new()), self.served(&doomed));
         let rolling = &self.spec()["updateStrategy"]["rollingUpdate"];
@@ -179,6 +188,13 @@ fn singles(action: &Action) -> Vec<&Action> {
 fn deleted(action: &Action) -> Option<&ObjectRef> {
     match action {
         Action::Delete { target, .. } => Some(&target.object),
+        _ => None,
+    }
+}
+
+fn made(action: &Action) -> Option<&Value> {
+    match action {
+        Action::Create { resource: Resource::PODS, object, .. } => Some(object),
         _ => None,
     }
 }
@@ -255,7 +271,9 @@ fn check(workload: &Value, chapters: &[Value]) {
         for chapter in chapters {
             stage.change(chapter.clone());
             stage.settle();
-            assert!(stage.is_whole(), "dies after {dies_after:?}, {chapter}: {:#?}", stage.picture());
+            let strategy = &stage.spec()["updateStrategy"];
+            let keeps_old = strategy["type"] == "OnDelete" || strategy["rollingUpdate"]["partition"].as_u64() > Some(0);
+            assert_eq!(stage.is_whole(), !keeps_old, "dies after {dies_after:?}, {chapter}: {:#?}", stage.picture());
         }
         stage
     };
@@ -274,6 +292,18 @@ fn a_database_lives_through_the_death_of_any_leader() {
 #[test]
 fn a_database_in_parallel_lives_through_the_death_of_any_leader() {
     check(&database("Parallel", 2), &[image("shop:2"), json!({"spec": {"replicas": 1}})]);
+}
+
+#[test]
+fn a_database_that_is_renewed_in_part_lives_through_the_death_of_any_leader() {
+    let strategy = |strategy: Value| json!({"spec": {"updateStrategy": strategy}});
+    let chapters = [
+        json!({"spec": {"ordinals": {"start": 1}}}),
+        with(image("shop:2"), strategy(json!({"type": "OnDelete"}))),
+        strategy(json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 2}})),
+        strategy(json!({"rollingUpdate": {"partition": 0}})),
+    ];
+    check(&database("OrderedReady", 1), &chapters);
 }
 
 #[test]
@@ -343,7 +373,8 @@ fn happen(stage: &mut Stage, chance: &Chance) {
             pod(index).into_iter().for_each(|pod| stage.cluster.edit(&pod, failed.clone()));
         }
         Chance::Sickens(index) => {
-            pod(index).into_iter().for_each(|pod| stage.cluster.edit(&pod, ready("False")));
+            let working = pod(index).filter(|pod| stage.cluster.get(pod).is_some_and(works));
+            working.into_iter().for_each(|pod| stage.cluster.edit(&pod, ready("False")));
         }
         Chance::Deleted(index) => pod(index).into_iter().for_each(|pod| stage.cluster.delete(&pod, None, None)),
         Chance::Taint(node, is_tainted) => {

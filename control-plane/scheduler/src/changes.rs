@@ -15,7 +15,7 @@ pub(crate) struct Position {
 }
 
 pub(crate) struct Changes {
-    /// Grows whenever a node itself changes: what it offers, or how it is labelled.
+    /// Grows whenever a node comes, goes or gets other labels.
     era: u64,
     /// Changes that are forgotten.
     forgotten: u64,
@@ -30,7 +30,7 @@ impl Default for Changes {
 }
 
 impl Changes {
-    /// The pods of a node have changed.
+    /// The pods of a node have changed, or what it offers.
     pub(crate) fn note(&mut self, node: NodeId) {
         self.nodes.push_back(node);
         if self.nodes.len() > REMEMBERED {
@@ -39,14 +39,14 @@ impl Changes {
         }
     }
 
-    /// A node itself has changed, and with it what rules over many nodes say of the others.
+    /// Nodes belong together in other ways, so rules over many nodes say something else of all.
     pub(crate) fn begin_era(&mut self) {
         self.era += 1;
         self.forgotten += self.nodes.len() as u64;
         self.nodes.clear();
     }
 
-    /// Another number means that a node itself may have changed.
+    /// Another number means that nodes may have come, gone or got other labels.
     pub(crate) fn era(&self) -> u64 {
         self.era
     }

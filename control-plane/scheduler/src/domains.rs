@@ -24,8 +24,12 @@ pub(crate) enum NodeDomain {
 pub(crate) struct Domains {
     pub(crate) term: Term,
     topology: Arc<Topology>,
+    /// Of the labels without which the pods of a node do not count.
+    needed: Vec<Arc<Topology>>,
     /// The nodes whose pods count.
     counted: Vec<bool>,
+    /// How many of them each domain has.
+    sizes: Vec<usize>,
     sums: Vec<i64>,
     total: i64,
     /// How many of the domains that have such a node have how much.
@@ -37,17 +41,40 @@ pub(crate) struct Domains {
 impl Domains {
     pub(crate) fn new(term: &Term, terms: &[Term], demand: &Demand, snapshot: &Snapshot) -> Self {
         let topology = snapshot.topologies.get(&term.topology_key, snapshot);
-        let needed: Vec<_> = term.needs(terms).map(|key| snapshot.topologies.get(key, snapshot)).collect();
-        let mut counted = vec![false; snapshot.capacity()];
-        let mut is_open = vec![false; topology.values()];
-        for (id, node, offer) in snapshot.offers() {
-            let Some(domain) = topology.domain(id) else { continue };
-            counted[id] = needed.iter().all(|other| other.domain(id).is_some()) && term.counts(demand, node, offer);
-            is_open[domain] |= counted[id];
+        let mut domains = Self {
+            term: term.clone(),
+            needed: term.needs(terms).map(|key| snapshot.topologies.get(key, snapshot)).collect(),
+            counted: vec![false; snapshot.capacity()],
+            sizes: vec![0; topology.values()],
+            sums: vec![0; topology.values()],
+            topology,
+            total: 0,
+            levels: BTreeMap::new(),
+            open: 0,
+        };
+        snapshot.offers().for_each(|(id, ..)| domains.judge(id, demand, snapshot));
+        domains
+    }
+
+    /// Looks whether the pods of a node count. None of them may be counted at present.
+    pub(crate) fn judge(&mut self, id: NodeId, demand: &Demand, snapshot: &Snapshot) {
+        let Some((domain, (node, offer))) = self.topology.domain(id).zip(snapshot.offer(id)) else { return };
+        let has_labels = self.needed.iter().all(|other| other.domain(id).is_some());
+        let counts = has_labels && self.term.counts(demand, node, offer);
+        let counted = std::mem::replace(&mut self.counted[id], counts);
+        let was_open = self.sizes[domain] > 0;
+        self.sizes[domain] = self.sizes[domain] + usize::from(counts) - usize::from(counted);
+        match (was_open, self.sizes[domain] > 0) {
+            (false, true) => {
+                self.open += 1;
+                *self.levels.entry(0).or_default() += 1;
+            }
+            (true, false) => {
+                self.open -= 1;
+                self.leave_level(0);
+            }
+            _ => {}
         }
-        let open = is_open.into_iter().filter(|is_open| *is_open).count();
-        let levels = if open == 0 { BTreeMap::new() } else { BTreeMap::from([(0, open)]) };
-        Self { term: term.clone(), sums: vec![0; topology.values()], topology, counted, total: 0, levels, open }
     }
 
     /// What counts on a node.
@@ -73,13 +100,17 @@ impl Domains {
         let before = self.sums[domain];
         self.sums[domain] += by;
         self.total += by;
-        if let Some(domains) = self.levels.get_mut(&before) {
+        self.leave_level(before);
+        *self.levels.entry(before + by).or_default() += 1;
+    }
+
+    fn leave_level(&mut self, level: i64) {
+        if let Some(domains) = self.levels.get_mut(&level) {
             *domains -= 1;
             if *domains == 0 {
-                self.levels.remove(&before);
+                self.levels.remove(&level);
             }
         }
-        *self.levels.entry(before + by).or_default() += 1;
     }
 
     pub(crate) fn node_domain(&self, node: NodeId, count: i64) -> NodeDomain {

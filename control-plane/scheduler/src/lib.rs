@@ -12,8 +12,8 @@
 //! ```
 //!
 //! # What makes it fast
-//! Pods that ask for the same things form one class. Its nodes are ranked once; from then on only those are looked at again whose pods
-//! have changed. Placing a thousand replicas on five thousand nodes costs one pass over the nodes and a thousand steps in an
+//! Pods that ask for the same things form one class. Its nodes are ranked once; from then on only those are looked at again that have
+//! changed, or whose pods have. Placing a thousand replicas on five thousand nodes costs one pass over the nodes and a thousand steps in an
 //! ordered set. What rules say of other pods is read from counts that are kept as pods come and go (`census.rs`), and nodes that such a
 //! rule cannot tell apart are judged together (`ranking.rs`).
 //!

@@ -102,6 +102,10 @@ impl Ranking {
         let counts = self.counts_at(at);
         let counts = &mut self.counts[counts];
         for (domains, count) in self.domains.iter_mut().zip(counts.iter_mut()) {
+            if domains.term.honors_taints() {
+                domains.change(id, -std::mem::take(count));
+                domains.judge(id, demand, snapshot);
+            }
             let now = domains.on(id, &snapshot.census);
             domains.change(id, now - *count);
             *count = now;

@@ -98,9 +98,14 @@ impl Snapshot {
             }
             return Effect::None;
         }
+        let is_labelled_alike = state.offer.as_ref().is_some_and(|before| before.labels == offer.labels);
         let is_new = state.offer.replace(Arc::new(offer)).is_none();
         self.offering += usize::from(is_new);
-        self.nodes_have_changed();
+        if is_labelled_alike {
+            self.changes.note(id);
+        } else {
+            self.nodes_have_changed();
+        }
         Effect::MayFit
     }
 
@@ -174,8 +179,8 @@ impl Snapshot {
         if std::mem::take(&mut self.has_freed) { Effect::PodGone } else { Effect::None }
     }
 
-    /// The nodes to which pods have come, or from which they have gone, since this was last asked or skipped. None if there are too many, or if
-    /// nodes themselves have changed.
+    /// The nodes that have changed, or whose pods have, since this was last asked or skipped. None if there are too many, or if nodes have
+    /// come, gone or got other labels.
     pub fn take_changed(&mut self) -> BTreeSet<Arc<str>> {
         let told = std::mem::replace(&mut self.told, self.changes.position());
         let changed = self.changes.since(told).into_iter().flatten();

@@ -11,7 +11,7 @@ pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 /// Topologies that are kept. Nearly all rules are about zones or hosts.
 const KEPT: usize = 16;
 
-/// Those that were asked for since a node last changed, by their keys: all classes of pods share them.
+/// Those that were asked for since nodes last got other labels, by their keys: all classes of pods share them.
 #[derive(Default)]
 pub(crate) struct Topologies(Mutex<(u64, BTreeMap<String, Arc<Topology>>)>);
 

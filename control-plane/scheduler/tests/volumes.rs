@@ -123,6 +123,20 @@ fn a_bound_claim_ties_its_pod_to_the_volume() {
 }
 
 #[test]
+fn volumes_are_made_only_where_their_class_allows() {
+    let mut cluster = Cluster::new();
+    cluster.claim("data", "1Gi", json!({}), None);
+    let mut check = |host: &str, expect: &str| {
+        let class = json!({"metadata": {"name": "disk"}, "provisioner": "d", "volumeBindingMode": "WaitForFirstConsumer",
+            "allowedTopologies": [{"matchLabelExpressions": [{"key": "host", "values": [host]}]}]});
+        cluster.put("storage.k8s.io/v1", "StorageClass", class);
+        cluster.check(&["data"], expect);
+    };
+    check("n2", "n2, data made");
+    check("n3", "0/2 nodes are available: 2 node(s) didn't find available persistent volumes to bind.");
+}
+
+#[test]
 fn a_volume_that_names_its_zone_is_had_there() {
     const ZONE: &str = "topology.kubernetes.io/zone";
     let mut cluster = Cluster::new();

@@ -2,14 +2,14 @@
 
 use k8s_openapi::api::core::v1::{Pod, PodSpec, Taint};
 use serde_json::{Value, json};
-use xebec_api::fit::Demand;
+use xebec_api::fit::{Demand, Requirement, RequirementOperator};
 use xebec_api::node::{NOT_READY, UNREACHABLE};
 
 use crate::world::{Entry, Transition};
 
 /// What a node is to a DaemonSet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fit {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fit {
     /// It should run a pod.
     Runs,
     /// A pod that is there may stay, but none is made.
@@ -48,7 +48,13 @@ pub fn tolerate(spec: &mut Value) {
 /// What the pods of a DaemonSet, whose template has this spec, ask of their nodes.
 pub(crate) fn demand_of(mut spec: Value) -> Option<Demand> {
     tolerate(&mut spec);
-    demand(&spec)
+    let spec: PodSpec = serde_json::from_value(spec).ok()?;
+    Some(Demand::from_pod(&Pod { spec: Some(spec), ..Pod::default() }))
+}
+
+/// The same of a DaemonSet that is there.
+pub(crate) fn demand_of_set(set: &Entry) -> Option<Demand> {
+    demand_of(set.object.to_value().pointer_mut("/spec/template/spec")?.take())
 }
 
 /// Whether the node should run a pod that asks for this.
@@ -56,14 +62,8 @@ pub(crate) fn runs_on(demand: &Demand, node: &Entry) -> bool {
     of(demand, node) == Fit::Runs
 }
 
-/// What a pod of this spec asks of its node.
-pub(super) fn demand(spec: &Value) -> Option<Demand> {
-    let spec: PodSpec = serde_json::from_value(spec.clone()).ok()?;
-    Some(Demand::from_pod(&Pod { spec: Some(spec), ..Pod::default() }))
-}
-
 /// A taint that only keeps new pods away leaves those that are there.
-pub(super) fn of(demand: &Demand, node: &Entry) -> Fit {
+pub(crate) fn of(demand: &Demand, node: &Entry) -> Fit {
     let name = &*node.reference.name;
     let is_meant = demand.node_name.as_deref().is_none_or(|only| only == name);
     let repels = |effect: &str| {
@@ -83,6 +83,15 @@ pub(super) fn of(demand: &Demand, node: &Entry) -> Fit {
 pub(crate) fn may_differ(change: &Transition<'_>) -> bool {
     let (Some(before), Some(after)) = (change.before, change.after) else { return true };
     before.meta().labels != after.meta().labels || taints(before) != taints(after)
+}
+
+/// The node that a pod is bound to, or made for. One that is for none is nobody's daemon.
+pub(crate) fn node_of(pod: &Entry) -> Option<&str> {
+    let pod = pod.facts.pod()?;
+    let terms = pod.demand.affinity.iter().flatten();
+    let is_name = |field: &&Requirement| field.key == "metadata.name" && field.operator == RequirementOperator::In;
+    let mut names = terms.flat_map(|term| &term.fields).filter(is_name).flat_map(|field| &field.values);
+    pod.node.as_deref().or_else(|| names.next().map(String::as_str))
 }
 
 fn taints(node: &Entry) -> &[Taint] {

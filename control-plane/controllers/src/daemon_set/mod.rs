@@ -6,9 +6,10 @@
 //! ```
 //!
 //! A pod is made for one node and says so by its affinity (pod.rs); the scheduler binds it, so nothing is put where there is no room.
-//! One look at the world gives a step for each node; the next follow when the world shows these.
+//! One look at the world gives a step for each node; the next follow when the world shows these. Of nodes that are alike it looks at one,
+//! and at more only to act on them (`world/daemons/`).
 
-mod fit;
+pub(crate) mod fit;
 mod node;
 mod pod;
 mod set;
@@ -21,11 +22,10 @@ use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::time::Moment;
-use crate::workload::owners::{Workloads, claim};
+use crate::workload::owners::{Workloads, claim, claim_among};
 use crate::workload::revisions::OF_POD;
-use crate::world::{Transition, World};
+use crate::world::{Entry, Transition, World};
 pub use fit::tolerate;
-pub(crate) use fit::{demand_of, may_differ, runs_on};
 use set::Set;
 
 const COMPONENT: &str = "daemonset-controller";
@@ -52,14 +52,18 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 
 pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outcome {
     let Some(entry) = world.get(object) else { return Outcome::default() };
-    let Some(selector) = entry.facts.selector() else { return Outcome::default() };
-    let pods = claim(world, entry, selector, Resource::PODS);
+    let Some((selector, nodes)) = entry.facts.selector().zip(world.daemon_nodes(entry)) else {
+        return Outcome::default();
+    };
+    let unselected = nodes.unselected().filter_map(|pod| world.get(pod));
+    let suits = |pod: &Entry| selector.matches(&pod.meta().labels);
+    let pods = claim_among(world, entry, Resource::PODS, unselected, suits);
     let revisions = claim(world, entry, selector, Resource::CONTROLLER_REVISIONS);
     let settling: Vec<Action> = pods.actions.into_iter().chain(revisions.actions).collect();
     if !settling.is_empty() {
         return Outcome::of(settling);
     }
-    let Some(set) = Set::read(world, entry, [&pods.owned, &revisions.owned], now) else { return Outcome::default() };
+    let Some(set) = Set::read(world, entry, nodes, &revisions.owned, now) else { return Outcome::default() };
     if entry.is_deleting() {
         return status::report(&set, Vec::new());
     }
@@ -71,8 +75,8 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
 
 /// The next steps; none if all is as it should be.
 fn step(set: &Set<'_>) -> Vec<Action> {
-    let mut steps: Vec<_> = set.nodes.iter().flat_map(|node| node::settle(set, node)).collect();
-    steps.extend(update::advance(set));
-    steps.truncate(BURST);
+    let unsettled = set.nodes(|node| !node::settle(set, node).is_empty());
+    let steps = unsettled.flat_map(|node| node::settle(set, node)).chain(update::advance(set));
+    let steps: Vec<_> = steps.take(BURST).collect();
     if steps.is_empty() { set.clean_up() } else { pod::carry_out(set, steps) }
 }

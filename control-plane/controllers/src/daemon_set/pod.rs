@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 
 use super::COMPONENT;
 use super::node::failures;
-use super::set::{DaemonNode, Set};
+use super::set::Set;
 use crate::action::{Action, EventType, ObjectEvent};
 use crate::names::child_for;
 use crate::resource::Resource;
 use crate::workload::pod::Replica;
 use crate::workload::revisions::OF_POD;
 use crate::workload::template;
-use crate::world::Phase;
+use crate::world::{DaemonNode, Phase};
 
 /// How many pods of the set failed on the node before this one, without one in between that lived.
 const FAILURES: &str = "daemonset.xebec.dev/failures";
@@ -21,26 +21,26 @@ const FAILURES: &str = "daemonset.xebec.dev/failures";
 const GENERATION: [&str; 2] = ["deprecated.daemonset.template.generation", "pod-template-generation"];
 
 /// Something to do on a node.
-pub(super) enum Step<'s, 'a> {
-    Create(&'s DaemonNode<'a>),
-    Delete(&'s DaemonNode<'a>, &'s Replica<'a>),
+pub(super) enum Step<'a> {
+    Create(DaemonNode<'a>),
+    Delete(DaemonNode<'a>, Replica<'a>),
 }
 
 /// The actions for these steps.
-pub(super) fn carry_out(set: &Set<'_>, steps: Vec<Step<'_, '_>>) -> Vec<Action> {
+pub(super) fn carry_out(set: &Set<'_>, steps: Vec<Step<'_>>) -> Vec<Action> {
     let mut names = BTreeSet::new();
-    let action = |step: Step<'_, '_>| match step {
+    let action = |step: Step<'_>| match step {
         Step::Create(node) => create(set, node, &mut names),
         Step::Delete(node, pod) => Some(delete(set, node, pod)),
     };
     steps.into_iter().filter_map(action).collect()
 }
 
-pub(super) fn failures_before(pod: &Replica<'_>) -> u32 {
+pub(super) fn failures_before(pod: Replica<'_>) -> u32 {
     pod.entry.meta().annotations.get(FAILURES).and_then(|count| count.parse().ok()).unwrap_or(0)
 }
 
-fn create(set: &Set<'_>, node: &DaemonNode<'_>, names: &mut BTreeSet<String>) -> Option<Action> {
+fn create(set: &Set<'_>, node: DaemonNode<'_>, names: &mut BTreeSet<String>) -> Option<Action> {
     let (owner, uid) = (&set.entry.reference, &set.entry.meta().uid);
     let is_taken = |name: &str| names.contains(name) || set.world.get(&owner.sibling(Resource::PODS, name)).is_some();
     let hash = set.revisions.latest()?.hash();
@@ -54,7 +54,7 @@ fn create(set: &Set<'_>, node: &DaemonNode<'_>, names: &mut BTreeSet<String>) ->
     Some(create.followed_by(event))
 }
 
-fn pod(set: &Set<'_>, node: &DaemonNode<'_>, name: &str, hash: &str) -> Value {
+fn pod(set: &Set<'_>, node: DaemonNode<'_>, name: &str, hash: &str) -> Value {
     let mut pod = template::pod(&set.template, set.entry, name);
     let labels = &mut pod["metadata"]["labels"];
     labels[OF_POD] = json!(hash);
@@ -76,12 +76,12 @@ fn bind(spec: &mut Value, node: &str) {
         json!({"nodeSelectorTerms": [{"matchFields": [name]}]});
 }
 
-fn delete(set: &Set<'_>, node: &DaemonNode<'_>, pod: &Replica<'_>) -> Action {
+fn delete(set: &Set<'_>, node: DaemonNode<'_>, pod: Replica<'_>) -> Action {
     let delete = Action::Delete { target: pod.entry.exactly(), grace_seconds: None, propagation: None };
     delete.followed_by(deleted(set, node, pod))
 }
 
-fn deleted(set: &Set<'_>, node: &DaemonNode<'_>, pod: &Replica<'_>) -> ObjectEvent {
+fn deleted(set: &Set<'_>, node: DaemonNode<'_>, pod: Replica<'_>) -> ObjectEvent {
     let name = &pod.entry.reference.name;
     let event = |reason, message: String| set.entry.event(COMPONENT, EventType::Normal, reason, message);
     let ended = |word: &str| {

@@ -19,7 +19,7 @@ use xebec_api::value::list;
 use super::{NAME, NAMESPACE, PRIORITY_CLASS, failover, served, service, upgrade};
 use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
-use crate::daemon_set::demand_of;
+use crate::daemon_set::fit::demand_of;
 use crate::gateway;
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{EXCLUDED, Port, pool};
@@ -86,11 +86,6 @@ fn is_ours(set: &Entry) -> bool {
 pub(super) fn has(dependent: &Entry) -> bool {
     let owner = dependent.meta().controller().filter(|owner| owner.is(&DAEMON_SET) && owner.name == NAME);
     owner.is_some() && &*dependent.reference.namespace == NAMESPACE
-}
-
-/// What its pods ask of their nodes.
-pub(super) fn demand(set: &Entry) -> Option<Demand> {
-    demand_of(set.object.to_value()["spec"]["template"]["spec"].take())
 }
 
 /// The ports that it asks the nodes for.

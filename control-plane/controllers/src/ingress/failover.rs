@@ -20,7 +20,7 @@ use xebec_api::network_settings;
 use super::service::{PORTS, port};
 use super::{CONTROLLER, NAMESPACE, daemon, served};
 use crate::action::Action;
-use crate::daemon_set::{may_differ, runs_on};
+use crate::daemon_set::fit::{demand_of_set, may_differ, runs_on};
 use crate::gateway::services::policy;
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{self, Port, may_be_balanced, point, serving_on, takes_traffic};
@@ -97,7 +97,7 @@ fn needs_clients(world: &World) -> bool {
 /// The addresses of the nodes that should have a ready proxy and have none, if any other has one.
 fn unserved<'a>(world: &'a World, set: &'a Entry) -> Vec<&'a str> {
     let serving: BTreeSet<&str> = world.dependents(&set.meta().uid).filter_map(serving_on).collect();
-    let Some(demand) = daemon::demand(set).filter(|_| !serving.is_empty()) else { return Vec::new() };
+    let Some(demand) = demand_of_set(set).filter(|_| !serving.is_empty()) else { return Vec::new() };
     let is_unserved = |node: &&Entry| {
         let is_served = serving.contains(&*node.reference.name);
         !is_served && takes_traffic(node).is_some() && runs_on(&demand, node) && !is_taken(world, &demand, node)

@@ -7,9 +7,8 @@
 use serde_json::{Value, json};
 use xebec_api::fit::Demand;
 
-use super::daemon;
 use crate::action::Action;
-use crate::daemon_set::runs_on;
+use crate::daemon_set::fit::{demand_of_set, runs_on};
 use crate::resource::Resource;
 use crate::world::{Entry, Transition, World};
 
@@ -42,7 +41,7 @@ pub(super) fn annotations(world: &World, demand: Option<Demand>) -> Option<Value
 
 /// Has the pods replaced, if all agents have another version than the template names.
 pub(super) fn settle(world: &World, set: &Entry) -> Option<Action> {
-    let version = common(world, &daemon::demand(set)?)?;
+    let version = common(world, &demand_of_set(set)?)?;
     if set.object.to_value()["spec"]["template"]["metadata"]["annotations"][VERSION] == version {
         return None;
     }

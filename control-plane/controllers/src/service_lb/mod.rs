@@ -344,11 +344,16 @@ pub(crate) fn point(address: &str, ports: &[Port]) -> LoadBalancerIngress {
 
 /// The first of these ports at which masters answer, and their addresses.
 fn masters_at<'a>(world: &'a World, ports: &'a [Port]) -> Option<(&'a Port, BTreeSet<&'a str>)> {
-    let slice = world.get(&ObjectRef::new(Resource::ENDPOINT_SLICES, MASTERS.0, MASTERS.1))?;
+    let slice = world.get(&masters_slice())?;
     let slice = slice.object.endpoint_slice()?;
     let answers = |number: i32| slice.ports.iter().any(|port| port.port == Some(number));
     let port = ports.iter().find(|(protocol, number)| protocol == "TCP" && answers(*number))?;
     Some((port, slice.endpoints().map(|master| master.address).collect()))
+}
+
+/// The slice that says where the masters are.
+pub(crate) fn masters_slice() -> ObjectRef {
+    ObjectRef::new(Resource::ENDPOINT_SLICES, MASTERS.0, MASTERS.1)
 }
 
 /// Says in an object's status that it is reached at the wanted points, unless they are there.

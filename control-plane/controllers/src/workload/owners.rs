@@ -72,8 +72,19 @@ pub(crate) fn claim_if<'a>(
     resource: Resource,
     suits: impl Fn(&Entry) -> bool,
 ) -> ClaimedObjects<'a> {
+    claim_among(world, owner, resource, controlled(world, owner, resource), suits)
+}
+
+/// The same for an owner that needs a look at only some of those that it controls.
+pub(crate) fn claim_among<'a>(
+    world: &'a World,
+    owner: &Entry,
+    resource: Resource,
+    controlled: impl Iterator<Item = &'a Entry>,
+    suits: impl Fn(&Entry) -> bool,
+) -> ClaimedObjects<'a> {
     let mut claimed = ClaimedObjects { owned: Vec::new(), adopted: BTreeSet::new(), actions: Vec::new() };
-    for entry in controlled(world, owner, resource) {
+    for entry in controlled {
         if suits(entry) {
             claimed.owned.push(entry);
         } else if !owner.is_deleting() && !entry.is_deleting() {
@@ -95,10 +106,8 @@ pub(crate) fn claim_if<'a>(
 
 /// The objects of a resource that `owner` controls.
 pub(crate) fn controlled<'a>(world: &'a World, owner: &Entry, resource: Resource) -> impl Iterator<Item = &'a Entry> {
-    let uid = owner.meta().uid.clone();
-    world
-        .dependents(&owner.meta().uid)
-        .filter(move |entry| entry.reference.resource == resource && entry.controller_uid() == Some(&uid))
+    let uid = &owner.meta().uid;
+    world.dependents_of(uid, resource).filter(move |entry| entry.controller_uid() == Some(uid))
 }
 
 /// A finished pod is nobody's replica, so it stays as it is.

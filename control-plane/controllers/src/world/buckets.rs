@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Entry;
-use crate::resource::ObjectRef;
+use crate::resource::{ObjectRef, Resource};
 
 /// Objects under a key; the key goes with its last object.
 pub(super) type Buckets<K> = BTreeMap<K, BTreeSet<Listed>>;
@@ -42,6 +42,11 @@ impl Ord for Listed {
 
 pub(super) fn entries(bucket: Option<&BTreeSet<Listed>>) -> impl Iterator<Item = &Entry> {
     bucket.into_iter().flatten().map(|Listed(entry)| &**entry)
+}
+
+pub(super) fn entries_of(bucket: Option<&BTreeSet<Listed>>, resource: Resource) -> impl Iterator<Item = &Entry> {
+    let from = bucket.map(|bucket| bucket.range::<ObjectRef, _>(ObjectRef::cluster(resource, "")..));
+    from.into_iter().flatten().map(|Listed(entry)| &**entry).take_while(move |one| one.reference.resource == resource)
 }
 
 pub(super) fn add<K: Ord>(buckets: &mut Buckets<K>, key: K, entry: &Arc<Entry>) {

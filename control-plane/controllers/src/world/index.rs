@@ -9,7 +9,7 @@ use xebec_api::Object;
 use xebec_api::node::Readiness;
 
 use super::Entry;
-use super::buckets::{Buckets, add, entries, take};
+use super::buckets::{Buckets, add, entries, entries_of, take};
 use super::ended::EndedPod;
 use super::facts::Facts;
 use super::labels::Labels;
@@ -98,6 +98,14 @@ impl Index {
 
     pub(super) fn dependents<'a>(&'a self, uid: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
         entries(self.dependents.get(uid))
+    }
+
+    pub(super) fn dependents_of<'a>(
+        &'a self,
+        uid: &str,
+        resource: Resource,
+    ) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        entries_of(self.dependents.get(uid), resource)
     }
 
     pub(super) fn orphans<'a>(

@@ -167,7 +167,8 @@ mod tests {
                 world.objects.insert(new.reference.clone(), new);
             }
             let selects = |budget: &Entry, pod: &Entry| {
-                budget.reference.namespace == pod.reference.namespace && budget.facts.chooses(&pod.meta().labels)
+                let matches = |selector: &LabelSelector| selector.matches(&pod.meta().labels);
+                budget.reference.namespace == pod.reference.namespace && budget.facts.chooser().is_some_and(matches)
             };
             for pod in world.all(Resource::PODS) {
                 let mut found = names(world.selecting(Resource::BUDGETS, pod));

@@ -4,6 +4,7 @@
 //! once when the object changes. Indexes follow each change; none is ever rebuilt.
 
 mod buckets;
+mod daemons;
 mod ended;
 mod entry;
 mod facts;
@@ -30,6 +31,8 @@ use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::time::Moment;
 
+use daemons::Daemons;
+pub(crate) use daemons::{DaemonNode, DaemonNodes, NodeGroup};
 pub use entry::Entry;
 pub use facts::{Facts, Scaled};
 pub use gateway::{GatewayFacts, RouteFacts};
@@ -119,6 +122,7 @@ pub struct World {
     catalogue: Catalogue,
     objects: BTreeMap<ObjectRef, Arc<Entry>>,
     index: Index,
+    daemons: Daemons,
     revision: u64,
     heard: BTreeMap<Arc<str>, Duration>,
     failures: BTreeMap<Key, Failure>,
@@ -135,6 +139,7 @@ impl World {
             catalogue: Catalogue::default(),
             objects: BTreeMap::new(),
             index: Index::default(),
+            daemons: Daemons::default(),
             revision: 0,
             heard: BTreeMap::new(),
             failures: BTreeMap::new(),
@@ -163,7 +168,14 @@ impl World {
         self.revision = self.revision.max(change.revision);
         self.note_nodes(&change.object, before.as_deref(), now);
         self.note_taints(&change.object, now);
+        self.note_daemons(&change.object, before.as_deref());
         (before, unreadable)
+    }
+
+    fn note_daemons(&mut self, object: &ObjectRef, before: Option<&Entry>) {
+        let mut daemons = std::mem::take(&mut self.daemons);
+        daemons.follow(self, &Transition { object, before, after: self.get(object) });
+        self.daemons = daemons;
     }
 
     /// Remembers since when a node has the taints that do not say so.
@@ -294,6 +306,16 @@ impl World {
     /// The objects that name this uid as an owner.
     pub fn dependents<'a>(&'a self, uid: &str) -> impl Iterator<Item = &'a Entry> {
         self.index.dependents(uid)
+    }
+
+    /// The same of one resource.
+    pub(crate) fn dependents_of<'a>(&'a self, uid: &str, resource: Resource) -> impl Iterator<Item = &'a Entry> {
+        self.index.dependents_of(uid, resource)
+    }
+
+    /// The nodes of a DaemonSet, if it can be read.
+    pub(crate) fn daemon_nodes(&self, set: &Entry) -> Option<&DaemonNodes> {
+        self.daemons.of(set)
     }
 
     /// The objects of a resource in a namespace that nothing controls.

@@ -188,6 +188,27 @@ fn behaviour_sets_the_pace() {
 }
 
 #[test]
+fn each_direction_has_its_tolerance_its_window_and_its_policies() {
+    let policies = json!([{"type": "Pods", "value": 1, "periodSeconds": 60}, {"type": "Percent", "value": 50, "periodSeconds": 60}]);
+    let down = |rules: Value| json!({"scaleDown": with(json!({"stabilizationWindowSeconds": 0}), rules)});
+    // Six pods of one load each, whose target is 50.
+    let table = [
+        (json!({}), 53, 6),
+        (json!({"scaleUp": {"tolerance": "0.05"}}), 53, 7),
+        (down(json!({})), 40, 5),
+        (down(json!({"tolerance": "0.25"})), 40, 6),
+        (json!({"scaleUp": {"stabilizationWindowSeconds": 60}}), 100, 6),
+        (json!({"scaleUp": {"policies": policies, "selectPolicy": "Max"}}), 100, 9),
+        (json!({"scaleUp": {"policies": policies, "selectPolicy": "Min"}}), 100, 7),
+        (down(json!({"policies": policies, "selectPolicy": "Max"})), 1, 3),
+        (down(json!({"policies": policies, "selectPolicy": "Min"})), 1, 5),
+    ];
+    for (behavior, load, size) in table {
+        assert_eq!(look(&mut loaded(json!({ "behavior": behavior }), &[Some(load); 6])), size, "{behavior} at {load}");
+    }
+}
+
+#[test]
 fn a_size_that_was_refused_at_first_counts_for_the_pace() {
     let behavior = json!({"scaleUp": {"policies": [{"type": "Pods", "value": 1, "periodSeconds": 60}]}});
     let mut cluster = loaded(json!({ "behavior": behavior }), &[Some(900), Some(900)]);

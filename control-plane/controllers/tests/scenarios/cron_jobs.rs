@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::support::crash::play;
+use super::support::crash::same_end;
 use super::*;
 
 fn cron_job(spec: Value) -> Value {
@@ -143,7 +143,7 @@ fn over_changes_of_summer_time_each_time_gets_one_job() {
 #[test]
 fn whoever_takes_over_makes_no_second_job() {
     let objects = || vec![cron_job(json!({}))];
-    play(&objects, &|cluster| {
+    same_end(&[Resource::CRON_JOBS], &objects, &|cluster| {
         cluster.settle();
         cluster.pass(620, |_| {});
         assert_eq!(jobs(cluster), [5, 10]);
@@ -151,6 +151,22 @@ fn whoever_takes_over_makes_no_second_job() {
         assert_eq!(status["lastScheduleTime"], "2030-01-01T00:10:00Z");
         assert_eq!(status["active"].as_array().unwrap().len(), 2);
     });
+}
+
+#[test]
+fn whoever_takes_over_replaces_waits_and_forgets_alike() {
+    let story = |policy: &str, left: &[u64]| {
+        let objects = || vec![cron_job(json!({"concurrencyPolicy": policy, "successfulJobsHistoryLimit": 0}))];
+        same_end(&[Resource::CRON_JOBS], &objects, &|cluster| {
+            cluster.settle();
+            cluster.pass(610, |_| {});
+            end(cluster, jobs(cluster)[0], "Complete");
+            cluster.pass(5, |_| {});
+            assert_eq!(jobs(cluster), left, "{policy}");
+        });
+    };
+    story("Replace", &[]);
+    story("Forbid", &[10]);
 }
 
 /// Jobs after ten minutes of which the first never ends.

@@ -127,6 +127,75 @@ fn as_many_pods_are_renewed_as_may_be_away() {
 }
 
 #[test]
+fn the_next_pod_is_renewed_when_the_last_has_been_ready_for_long_enough() {
+    let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": at(100).stamp()});
+    let young = json!({"status": {"conditions": [ready]}});
+    let pods =
+        [daemon("log-a", "n1", 2, young), daemon("log-b", "n2", 1, json!({})), daemon("log-c", "n3", 2, json!({}))];
+    let mut cluster = Cluster::of(rolling(json!({"maxUnavailable": 1}), pods));
+    cluster.edit(&log(), json!({"spec": {"minReadySeconds": 30}}));
+    cluster.now = 129;
+    check(
+        &cluster,
+        Controller::DaemonSet,
+        &log(),
+        expect![[r#"
+        patch status daemonsets.apps/default/log@11 {"status":{"currentNumberScheduled":3,"desiredNumberScheduled":3,"numberAvailable":2,"numberMisscheduled":0,"numberReady":3,"numberUnavailable":1,"observedGeneration":2,"updatedNumberScheduled":2}}
+        again in 1s
+    "#]],
+    );
+    cluster.now = 130;
+    check(
+        &cluster,
+        Controller::DaemonSet,
+        &log(),
+        expect![[r#"
+        delete pods/default/log-b@9
+        then tell daemonsets.apps/default/log Normal SuccessfulDelete: Deleted pod: log-b
+        patch status daemonsets.apps/default/log@11 {"status":{"currentNumberScheduled":3,"desiredNumberScheduled":3,"numberAvailable":3,"numberMisscheduled":0,"numberReady":3,"observedGeneration":2,"updatedNumberScheduled":2}}
+    "#]],
+    );
+}
+
+#[test]
+fn the_oldest_revisions_go_that_no_pod_is_made_of() {
+    let set = logger("log:4", json!({"spec": {"revisionHistoryLimit": 1, "updateStrategy": {"type": "OnDelete"}}}));
+    let revisions = (1..=4).map(|number| revision(number, &format!("log:{number}")));
+    would(
+        [set, node("n1", "True"), daemon("log-a", "n1", 1, json!({}))].into_iter().chain(revisions),
+        expect![[r#"
+        delete controllerrevisions.apps/default/log-r2@6 Background
+        patch status daemonsets.apps/default/log@2 {"status":{"currentNumberScheduled":1,"desiredNumberScheduled":1,"numberAvailable":1,"numberMisscheduled":0,"numberReady":1,"observedGeneration":1}}
+    "#]],
+    );
+}
+
+#[test]
+fn a_revision_whose_name_is_taken_gets_another() {
+    let mut cluster = Cluster::of([logger("log:1", json!({}))]);
+    let name = |cluster: &Cluster| cluster.would(Controller::DaemonSet, &log()).split(' ').nth(1).unwrap().to_owned();
+    let first = name(&cluster);
+    let metadata = json!({"name": first.rsplit('/').next(), "labels": null, "ownerReferences": null});
+    cluster.create(with(revision(1, "other:1"), json!({ "metadata": metadata }))).unwrap();
+    let actions = cluster.look(&Key::new(Controller::DaemonSet, log())).actions;
+    actions.iter().for_each(|action| cluster.act(action).unwrap());
+    assert_eq!(cluster.get(&log()).unwrap()["status"]["collisionCount"], 1);
+    let second = name(&cluster);
+    assert!(second.starts_with("controllerrevisions.apps/default/log-") && second != first, "{first}, {second}");
+}
+
+#[test]
+fn a_pod_that_the_selector_means_no_more_is_released() {
+    let stray = daemon("log-a", "n1", 1, json!({"metadata": {"labels": {"app": "other"}}}));
+    would(
+        [logger("log:1", json!({})), revision(1, "log:1"), node("n1", "True"), stray],
+        expect![[r#"
+        patch pods/default/log-a@5 {"metadata":{"ownerReferences":null}}
+    "#]],
+    );
+}
+
+#[test]
 fn on_delete_a_pod_gets_the_new_template_when_somebody_has_deleted_it() {
     let on_delete = json!({"spec": {"updateStrategy": {"type": "OnDelete"}}});
     let mut cluster = Cluster::of([

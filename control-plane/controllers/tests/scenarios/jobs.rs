@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use serde_json::Value;
 
-use super::support::crash::play;
+use super::support::crash::{play, same_end};
 use super::*;
 
 const UID: &str = "batch.kubernetes.io/controller-uid";
@@ -183,10 +183,10 @@ fn index(pod: &Value) -> Option<&str> {
     pod["metadata"]["annotations"]["batch.kubernetes.io/job-completion-index"].as_str()
 }
 
-/// Runs a Job for so many seconds, with a crash after each action in turn, and gives the status to `holds` each time.
+/// Runs a Job for so many seconds, with a crash after each action in turn. It ends the same way each time, with a status that `holds`.
 fn run(spec: Value, seconds: u64, end: &dyn Fn() -> End, holds: &dyn Fn(&Value)) {
     let objects = || vec![node("n1", "True"), job(spec.clone())];
-    play(&objects, &|cluster| {
+    same_end(&[Resource::JOBS], &objects, &|cluster| {
         let end = end();
         cluster.settle();
         cluster.pass(seconds, |cluster| tick(cluster, &*end));
@@ -308,6 +308,32 @@ fn a_policy_says_what_a_failure_means() {
         assert_eq!(counted(status), [1, 0]);
         assert_eq!(conditions(status)[1], "Complete: CompletionsReached");
     });
+}
+
+#[test]
+fn a_policy_may_name_the_codes_that_it_does_not_mean() {
+    let rule = json!({"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [1]}});
+    let spec = json!({"podFailurePolicy": {"rules": [rule]}});
+    run(spec.clone(), 20, &|| Box::new(|_| Some(2)), &|status| {
+        assert_eq!(conditions(status)[1], "Failed: PodFailurePolicy");
+    });
+    run(spec, 30, &first_fails, &|status| assert_eq!(counted(status), [1, 1]));
+}
+
+#[test]
+fn a_pod_that_was_disrupted_need_not_count() {
+    let ends = |rules: Value| {
+        let disrupted = json!({"phase": "Failed", "conditions": [{"type": "DisruptionTarget", "status": "True"}]});
+        let spec = json!({"podFailurePolicy": {"rules": rules}, "backoffLimit": 0});
+        let mut cluster = Cluster::of([node("n1", "True"), job(spec), worker("a", json!({ "status": disrupted }))]);
+        cluster.pass(30, |cluster| tick(cluster, &|_| Some(0)));
+        conditions(&cluster.get(&import()).unwrap()["status"]).pop().unwrap()
+    };
+    let rule = json!({"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]});
+    assert_eq!(
+        [ends(json!([rule])), ends(json!([]))],
+        ["Complete: CompletionsReached", "Failed: BackoffLimitExceeded"]
+    );
 }
 
 #[test]

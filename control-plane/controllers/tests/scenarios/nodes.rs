@@ -299,6 +299,22 @@ fn nodes_get_the_lowest_free_ranges() {
     );
 }
 
+#[test]
+fn a_node_for_which_no_range_is_left_is_told_so() {
+    let has = |number| {
+        with(node(&format!("n{number}"), "True"), json!({"spec": {"podCIDR": format!("10.42.{number}.0/24")}}))
+    };
+    let cluster = Cluster::of((0..256).map(has).chain([node("late", "True")]));
+    check(
+        &cluster,
+        Controller::NodeIpam,
+        &ObjectRef::cluster(Resource::NODES, ""),
+        expect![[r#"
+        tell nodes/late Warning CIDRNotAvailable: Node late has no pod address range: the cluster's are all given
+    "#]],
+    );
+}
+
 /// They are served 500 at a time, and nothing else may happen that reminds of the rest.
 #[test]
 fn all_of_many_nodes_that_wait_get_their_ranges() {

@@ -1,6 +1,6 @@
 //! ReplicationControllers: what ReplicaSets do, with a selector of plain labels.
 
-use super::support::crash::play;
+use super::support::crash::same_end;
 use super::*;
 
 fn web(replicas: i64) -> serde_json::Value {
@@ -38,7 +38,7 @@ fn creates_what_is_missing_and_adopts_what_is_there() {
 
 #[test]
 fn follows_its_scale_and_its_pods() {
-    play(&|| vec![web(3)], &|cluster| {
+    same_end(&[Resource::REPLICATION_CONTROLLERS], &|| vec![web(3)], &|cluster| {
         cluster.settle();
         assert_eq!(cluster.all(Resource::PODS).len(), 3);
         cluster.edit(&name(), json!({"spec": {"replicas": 1}}));

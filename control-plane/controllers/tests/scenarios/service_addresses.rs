@@ -73,3 +73,25 @@ fn a_range_is_not_needed_where_another_has_its_addresses() {
     cluster.pass(40, |_| {});
     assert!(cluster.get(&more()).is_none());
 }
+
+#[test]
+fn a_range_with_addresses_of_pods_or_machines_says_so() {
+    let said = |cluster: &mut Cluster| {
+        cluster.settle();
+        let range = cluster.get(&more()).unwrap();
+        let message = range["status"]["conditions"][0]["message"].as_str().unwrap();
+        (xebec_api::service_cidr::is_usable(range), message.split(": ").next().unwrap().to_owned())
+    };
+    let of_pods = said(&mut Cluster::of([range("more", "10.42.7.0/24")]));
+    assert_eq!(of_pods, (false, "10.42.7.0/24 overlaps the range of pods, 10.42.0.0/16".to_owned()));
+    let mut cluster = Cluster::of([range("more", "198.51.100.0/24")]);
+    assert!(said(&mut cluster).0);
+    let addresses = json!({"status": {"addresses": [{"type": "InternalIP", "address": "198.51.100.7"}]}});
+    cluster.create(with(node("n1", "True"), addresses)).unwrap();
+    assert_eq!(
+        said(&mut cluster),
+        (false, "198.51.100.0/24 has the address of a node or master, 198.51.100.7".to_owned())
+    );
+    cluster.remove(&ObjectRef::cluster(Resource::NODES, "n1"));
+    assert!(said(&mut cluster).0);
+}

@@ -340,3 +340,21 @@ fn orphans_of_its_name_are_adopted_and_get_their_labels() {
     "#]],
     );
 }
+
+#[test]
+fn the_next_pod_comes_when_the_last_has_been_ready_for_long_enough() {
+    let set = database(2, "db:1", json!({"spec": {"minReadySeconds": 30}}));
+    let mut cluster = Cluster::of([set, revision(1, "db:1"), member(0, 1, json!({}))]);
+    cluster.now = 29;
+    check(
+        &cluster,
+        Controller::StatefulSet,
+        &db(),
+        expect![[r#"
+        patch status statefulsets.apps/default/db@2 {"status":{"availableReplicas":0,"currentReplicas":1,"currentRevision":"db-r1","observedGeneration":1,"readyReplicas":1,"replicas":1,"updateRevision":"db-r1","updatedReplicas":1}}
+        again in 1s
+    "#]],
+    );
+    cluster.now = 30;
+    assert!(cluster.would(Controller::StatefulSet, &db()).starts_with("create pods/default/db-1 "));
+}

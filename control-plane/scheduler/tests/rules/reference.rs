@@ -365,6 +365,24 @@ fn tainted_nodes(chance: &mut Chance) -> Vec<Object> {
     nodes.iter().map(|node| if chance.below(4) == 0 { with(node, taint.clone()) } else { node.clone() }).collect()
 }
 
+/// It gets a taint or loses it, and now and then more cores or another zone.
+fn changed_node(chance: &mut Chance, node: &Object) -> Object {
+    let taints = Vec::from_iter((chance.below(2) == 0).then(|| json!({"key": "own", "effect": "NoSchedule"})));
+    match chance.below(8) {
+        0 => with(node, json!({"metadata": {"labels": {ZONE: chance.one(&["a", "b"])}}})),
+        1 => with(node, json!({"status": {"allocatable": {"cpu": "4"}}})),
+        _ => with(node, json!({"spec": {"taints": taints}})),
+    }
+}
+
+/// Of so few kinds that their rankings are used again.
+fn spread_replica(chance: &mut Chance, name: &str) -> Object {
+    let constraint = json!({"maxSkew": 1, "topologyKey": chance.one(&[HOST, ZONE]), "whenUnsatisfiable": "DoNotSchedule",
+        "nodeTaintsPolicy": chance.one(&["Honor", "Ignore"]), "labelSelector": {"matchLabels": {"app": "web"}}});
+    let containers = json!([{"name": "main", "resources": {"requests": {"cpu": "100m"}}}]);
+    pod(name, "web", "", json!({"containers": containers, "topologySpreadConstraints": [constraint]}))
+}
+
 /// A pod that may be of another namespace, and is choosier.
 fn choosy_pod(chance: &mut Chance, name: &str) -> Object {
     let mut pod = random_pod(chance, name).to_value();
@@ -425,10 +443,13 @@ fn schedule_with_volume(snapshot: &mut Snapshot, object: &Object, pod: &Pod) -> 
 struct Makers {
     nodes: fn(&mut Chance) -> Vec<Object>,
     pod: fn(&mut Chance, &str) -> Object,
+    /// What becomes of one node before each pod.
+    change: Option<fn(&mut Chance, &Object) -> Object>,
 }
 
-const USUAL: Makers = Makers { nodes, pod: random_pod };
-const CHOOSY: Makers = Makers { nodes: tainted_nodes, pod: choosy_pod };
+const USUAL: Makers = Makers { nodes, pod: random_pod, change: None };
+const CHOOSY: Makers = Makers { nodes: tainted_nodes, pod: choosy_pod, change: None };
+const RESTLESS: Makers = Makers { nodes: tainted_nodes, pod: spread_replica, change: Some(changed_node) };
 
 /// Pods come and go; each newcomer must get the node that the reference gives it. Before one in so many comes another goes.
 fn play(makers: &Makers, seed: u64, steps: usize, one_in: usize) {
@@ -442,6 +463,12 @@ fn play(makers: &Makers, seed: u64, steps: usize, one_in: usize) {
         if !cluster.pods.is_empty() && chance.below(one_in) == 0 {
             let gone = cluster.pods.remove(chance.below(cluster.pods.len()));
             snapshot.remove_pod(gone.metadata.uid.as_deref().unwrap());
+        }
+        if let Some(change) = makers.change {
+            let which = chance.below(cluster.nodes.len());
+            let node = &mut cluster.nodes[which];
+            *node = change(&mut chance, node);
+            snapshot.apply_node(&node.meta().name, &node.meta().labels, node.node().unwrap());
         }
         let object = (makers.pod)(&mut chance, &format!("p{step}"));
         let mut pod: Pod = object.decode().unwrap();
@@ -466,6 +493,11 @@ fn the_same_as_the_reference_on_random_clusters() {
 #[test]
 fn the_same_as_the_reference_for_pods_that_are_choosier() {
     (0..80).for_each(|seed| play(&CHOOSY, seed, 30, 5));
+}
+
+#[test]
+fn the_same_as_the_reference_while_nodes_change() {
+    (0..80).for_each(|seed| play(&RESTLESS, seed, 30, 5));
 }
 
 /// More kinds of pods come than the scheduler keeps in mind at once.

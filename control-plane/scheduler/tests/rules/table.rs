@@ -307,3 +307,21 @@ fn every_reason_is_told_in_kubernetes_words() {
          2 Preemption is not helpful for scheduling."
     );
 }
+
+/// While a pod is resized it counts with the most of what it asks for and what it has.
+#[test]
+fn a_resized_pod_takes_more_at_once_and_less_when_its_node_says_so() {
+    let cores = |cpu: &str| json!({"requests": {"cpu": cpu}});
+    let asking = |cpu: &str| json!({"containers": [{"name": "main", "resources": cores(cpu)}]});
+    let mut snapshot = snapshot(&nodes()[..1], &[]);
+    let mut is_room_beside = |asks: &str, has: &str| {
+        let status = json!({"status": {"containerStatuses": [{"name": "main", "resources": cores(has)}]}});
+        let resized = with(&pod("old", "db", "a1", asking(asks)), status);
+        snapshot.apply_pod(resized.meta(), resized.pod().unwrap());
+        let decision = schedule(&mut snapshot, &pod("new", "web", "", asking("2")));
+        snapshot.remove_pod("new");
+        matches!(decision, Decision::Bind { .. })
+    };
+    let steps = [("1", "1"), ("3", "1"), ("3", "3"), ("1", "3"), ("1", "1")];
+    assert_eq!(steps.map(|(asks, has)| is_room_beside(asks, has)), [true, false, false, false, true]);
+}

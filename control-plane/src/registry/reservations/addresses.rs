@@ -98,7 +98,8 @@ impl Allocation<'_> {
         let Some(own) = parts.service_cidr.of(family) else { return Vec::new() };
         let known = parts.cache.list(&SERVICE_CIDR, None).into_iter().map(|stored| stored.object);
         let added = known.filter(|object| object.meta().deletion_timestamp.is_none());
-        let added = added.flat_map(|object| service_cidr::ranges(&object.to_value()).collect::<Vec<_>>());
+        let added = added.map(|object| object.to_value()).filter(service_cidr::is_usable);
+        let added = added.flat_map(|object| service_cidr::ranges(&object).collect::<Vec<_>>());
         let added = added.filter(|range| Family::of(range.ip()) == family && *range != own);
         std::iter::once(own).chain(added).collect()
     }

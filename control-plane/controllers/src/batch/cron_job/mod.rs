@@ -81,9 +81,11 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
         return Outcome::of(status::report(&cron_job, None));
     }
     let step = if cron_job.spec.suspend == Some(true) { Step::default() } else { cron_job.next() };
-    let mut outcome = Outcome { actions: runs::clean_up(&cron_job), requeue: step.wait };
-    outcome.actions.extend(step.tell.map(Action::Emit));
     let report = status::report(&cron_job, step.serves);
+    // A Job goes only when the status has all that it can tell.
+    let actions = if report.is_empty() { runs::clean_up(&cron_job) } else { Vec::new() };
+    let mut outcome = Outcome { actions, requeue: step.wait };
+    outcome.actions.extend(step.tell.map(Action::Emit));
     match step.create.is_empty() {
         true => outcome.actions.extend(report),
         // The status says that a time was served only when it has been.
