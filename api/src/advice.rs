@@ -1,6 +1,7 @@
 //! What is allowed and hardly meant. Whoever writes it is told; what Kubernetes says too is in its words, which people search for.
 
 mod devices;
+mod network;
 
 use std::collections::BTreeSet;
 
@@ -21,8 +22,11 @@ pub fn of(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<String> {
     let mut said = Vec::new();
     in_vain(kind, object, old, &mut said);
     said.extend(devices::of(kind, object, old));
-    let complaints =
-        |object: &Value| scheduler_profiles::complaints(kind, object).into_iter().chain(sizes(kind, object));
+    let complaints = |object: &Value| {
+        [scheduler_profiles::complaints(kind, object), sizes(kind, object), network::of(kind, object)]
+            .into_iter()
+            .flatten()
+    };
     let known: BTreeSet<String> = old.into_iter().flat_map(complaints).collect();
     said.extend(complaints(object).filter(|complaint| !known.contains(complaint)));
     let Some(template) = template_pointer(kind).filter(|template| old.is_none() || !template.is_empty()) else {
@@ -36,6 +40,7 @@ pub fn of(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<String> {
     if !spec["workloadRef"].is_null() {
         said.push(format!("{}: nothing acts on it", path.child("workloadRef")));
     }
+    labels(spec, &path, &mut said);
     for field in ["initContainers", "containers"] {
         for (index, container) in list(spec, &format!("/{field}")).iter().enumerate() {
             of_container(container, &path.child(field).index(index), &mut said);
@@ -103,8 +108,18 @@ fn of_container(container: &Value, path: &FieldPath, said: &mut Vec<String>) {
             said.extend(of_bytes(written, resource, || path.child("resources").child(sort).key(resource)));
         }
     }
+    labels(container, path, said);
     variables(container, &path.child("env"), said);
     ports(container, path, said);
+}
+
+/// Of a pod's spec or a container. Many charts say `seLinuxOptions: {}`, which asks for nothing.
+fn labels(asker: &Value, path: &FieldPath, said: &mut Vec<String>) {
+    let options = asker["securityContext"]["seLinuxOptions"].as_object();
+    if options.is_some_and(|options| !options.is_empty()) {
+        let at = path.child("securityContext").child("seLinuxOptions");
+        said.push(format!("{at}: containers get no labels: nodes with SELinux refuse the pod, others run it without"));
+    }
 }
 
 /// What is no amount at all is refused elsewhere.
@@ -224,6 +239,14 @@ mod tests {
         assert!(of(&CSI_DRIVER, &driver(true), Some(&driver(true))).is_empty(), "it was told");
         let pod = json!({"spec": {"workloadRef": {"name": "train", "podGroup": "workers"}}});
         assert_eq!(of(&kinds::POD, &pod, None), ["spec.workloadRef: nothing acts on it"]);
+    }
+
+    #[test]
+    fn who_asks_for_labels_of_selinux_is_told_that_there_are_none() {
+        let said =
+            |options: Value| of(&kinds::POD, &pod(&json!({"securityContext": {"seLinuxOptions": options}})), None);
+        assert!(said(json!({"level": "s0"}))[0].starts_with("spec.containers[0].securityContext.seLinuxOptions: "));
+        assert!(said(json!({})).is_empty());
     }
 
     #[test]

@@ -14,6 +14,22 @@ pub const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 /// The annotation that names the node which answers ARP for the addresses of a Service's load balancer.
 pub const ANNOUNCED_BY: &str = "xebec.dev/announced-by";
 
+/// The annotation that says `loadBalancerSourceRanges` in the form of old, with commas between.
+pub const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+
+/// Who may connect to a Service's load balancer, as it is written; none: everybody. The field counts rather than the annotation.
+pub fn source_ranges<'a>(service: &'a Meta, spec: &'a ServiceSpec) -> Vec<&'a str> {
+    match spec.load_balancer_source_ranges.as_deref().unwrap_or_default() {
+        [] => service.annotations.get(SOURCE_RANGES).into_iter().flat_map(|text| annotated_ranges(text)).collect(),
+        listed => listed.iter().map(|range| range.trim()).collect(),
+    }
+}
+
+/// The ranges in the value of [`SOURCE_RANGES`].
+pub(crate) fn annotated_ranges(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|range| !range.is_empty())
+}
+
 /// Whether the nodes' own proxy leaves the Service alone. Its name stays, and so do its endpoints.
 pub fn is_left_to_others(service: &Meta) -> bool {
     [PROXY_NAME_LABEL, HEADLESS_LABEL].iter().any(|label| service.labels.contains_key(label))

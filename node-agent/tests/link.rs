@@ -144,6 +144,7 @@ fn state() -> Vec<Down> {
             references: Vec::new(),
             volumes: Vec::new(),
             runtime_handler: None,
+            means_other_nodes: false,
             device_claims: Vec::new(),
         }),
         Down::NetworkChange(complete),

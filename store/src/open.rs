@@ -76,7 +76,8 @@ async fn start(
     let Recovered { wal, snapshots, backend, held, newest, lock } = recovered;
     let (snapshots, clock) = (Arc::new(snapshots), LeaderClock::new(config.world.clock.clone()));
     let applied_state = Arc::new(AppliedState::new(newest, config.observer.clone(), clock, config.tuning.watch_bytes));
-    let peers = Arc::new(Peers::new(config.world.network.clone(), &config.cluster_id, config.node_id));
+    let peers = Peers::new(config.world.network.clone(), &config.cluster_id, config.node_id);
+    let peers = Arc::new(peers.with_timing(config.tuning.timing));
     let elections = Arc::new(Elections::new(config.tuning.timing));
     let engine = Engine {
         node_id: config.node_id,

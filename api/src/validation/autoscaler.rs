@@ -125,6 +125,9 @@ fn scaling(rules: &HPAScalingRules, path: &FieldPath, errors: &mut FieldErrors) 
         within(path.child("value"), policy.value, 1, i32::MAX);
         within(path.child("periodSeconds"), policy.period_seconds, 1, HALF_AN_HOUR);
     }
+    if let Some(tolerance) = &rules.tolerance {
+        resources::amount(tolerance, &path.child("tolerance"), errors);
+    }
     one_of(errors, &path.child("selectPolicy"), rules.select_policy.as_deref(), &["Disabled", "Max", "Min"]);
     let policies = rules.policies.as_deref().unwrap_or_default();
     errors.require(!policies.is_empty(), || {

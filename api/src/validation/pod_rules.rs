@@ -26,8 +26,6 @@ const POD: &[Rule] = &[
     Rule::named("resourceClaims[].name", names::dns_label),
     Rule::distinct("resourceClaims", &["name"]),
     Rule::absent("resources.claims", "claims may not be set for Resources at pod-level"),
-    Rule::amount("resources.limits{}"),
-    Rule::amount("resources.requests{}"),
     Rule::amount("overhead{}"),
     Rule::required("securityContext.appArmorProfile.type"),
     Rule::one_of("securityContext.appArmorProfile.type", &PROFILES),

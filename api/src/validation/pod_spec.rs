@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::{Container, PodSpec};
 
 use super::container::{PodContext, Role};
 use super::{
-    Unique, at_least, container, host_users, named, one_of, pod_claims, pod_rules, ports, scheduling, security,
-    unserved, volume,
+    Unique, at_least, container, host_users, named, one_of, pod_claims, pod_rules, ports, resources, scheduling,
+    security, unserved, volume,
 };
 use crate::field::{FieldError, FieldErrors, FieldPath};
 use crate::names;
@@ -36,6 +36,7 @@ pub fn validate_with(spec: &PodSpec, claims: &[&str], path: &FieldPath, errors: 
     policies(spec, path, errors);
     identity(spec, path, errors);
     scheduling::validate(spec, path, errors);
+    resources::of_pod(spec, path, errors);
     host_users::validate(spec, path, errors);
     unserved::validate(spec, path, errors);
     pod_claims::validate(spec, path, errors);

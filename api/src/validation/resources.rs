@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::ResourceRequirements;
+use k8s_openapi::api::core::v1::{PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
 
+use super::containers_at;
+use crate::amounts::pod::{Sort, busiest, is_of_whole_pods};
 use crate::field::{FieldError, FieldErrors, FieldPath};
 use crate::names;
 use crate::quantity::Quantity;
@@ -42,6 +44,38 @@ pub fn validate(wanted: &ResourceRequirements, path: &FieldPath, errors: &mut Fi
     let is_usable =
         !names().any(|name| name.starts_with(HUGE_PAGES)) || names().any(|name| ["cpu", "memory"].contains(name));
     errors.require(is_usable, || FieldError::forbidden(path, "huge pages require cpu or memory"));
+}
+
+/// What is wrong with what a pod asks for as a whole, beside its containers.
+pub(super) fn of_pod(spec: &PodSpec, path: &FieldPath, errors: &mut FieldErrors) {
+    let Some(whole) = &spec.resources else { return };
+    let at = path.child("resources");
+    validate(whole, &at, errors);
+    let (requests, limits) = (Sort::Requests.of(Some(whole)), Sort::Limits.of(Some(whole)));
+    for (field, amounts) in [("requests", &requests), ("limits", &limits)] {
+        for name in amounts.keys().filter(|name| !is_of_whole_pods(name)) {
+            let why = "a pod as a whole can ask for cpu, memory and hugepages-* only; ask for it in a container";
+            errors.push(FieldError::invalid(&at.child(field).key(name), name.as_str(), why));
+        }
+    }
+    for (name, together) in busiest(spec, |container| Sort::Requests.of(container.resources.as_ref())) {
+        if let Some(request) = requests.get(&name).filter(|request| **request < together) {
+            let why = format!("must be greater than or equal to aggregate container requests of {together}");
+            errors.push(FieldError::invalid(&at.child("requests").key(&name), request.to_string(), why));
+        }
+    }
+    for (path, container) in containers_at(spec, path) {
+        for (name, own) in Sort::Limits.of(container.resources.as_ref()) {
+            if let Some(limit) = limits.get(&name).filter(|limit| **limit < own) {
+                let why = format!("must be less than or equal to pod limits of {limit}");
+                errors.push(FieldError::invalid(
+                    &path.child("resources").child("limits").key(&name),
+                    own.to_string(),
+                    why,
+                ));
+            }
+        }
+    }
 }
 
 /// The amounts of a list; what is wrong with them goes to the errors.

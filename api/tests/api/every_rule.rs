@@ -12,6 +12,10 @@ use crate::{defaulted, errors, kind, yaml};
 const BAD: &[(&str, &str)] = &[
     ("volumeattachment", "{metadata: {name: a}}"),
     (
+        "pod",
+        "{metadata: {name: a}, spec: {resources: {requests: {cpu: 1, memory: 2Gi}, limits: {cpu: 2, memory: 1Gi, ephemeral-storage: 1Gi}}, containers: [{name: a, image: a, resources: {requests: {cpu: 1500m}, limits: {cpu: 3}}}]}}",
+    ),
+    (
         "ep",
         "{metadata: {name: a}, subsets: [{addresses: [{ip: ''}, {ip: 010.0.0.1}], ports: [{port: 0, protocol: ICMP}]}]}",
     ),
@@ -88,7 +92,7 @@ const BAD: &[(&str, &str)] = &[
     ),
     (
         "hpa",
-        "{metadata: {name: a}, spec: {scaleTargetRef: {kind: a/b}, minReplicas: 5, maxReplicas: 3, metrics: [{type: Luck}, {type: Pods, resource: {name: cpu, target: {type: Utilization}}}, {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 0, averageValue: 0}}}], behavior: {scaleUp: {selectPolicy: Any, stabilizationWindowSeconds: 4000, policies: [{type: All, value: 0, periodSeconds: 2000}]}}}}",
+        "{metadata: {name: a}, spec: {scaleTargetRef: {kind: a/b}, minReplicas: 5, maxReplicas: 3, metrics: [{type: Luck}, {type: Pods, resource: {name: cpu, target: {type: Utilization}}}, {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 0, averageValue: 0}}}], behavior: {scaleUp: {selectPolicy: Any, stabilizationWindowSeconds: 4000, tolerance: '-0.1', policies: [{type: All, value: 0, periodSeconds: 2000}]}}}}",
     ),
     (
         "pdb",

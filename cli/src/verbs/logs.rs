@@ -151,11 +151,12 @@ fn request(session: &Session, pod: &str, container: String, arguments: &LogsArgu
         timestamps: arguments.timestamps,
         tail_lines: tail.and_then(|lines| u64::try_from(lines).ok()),
         since_seconds: arguments.since.map(|span| span.0.as_secs().max(1)).or(arguments.since_time.map(seconds_since)),
+        since_ms: arguments.since_time.map(jiff::Timestamp::as_millisecond),
         limit_bytes: arguments.limit_bytes,
     }
 }
 
-/// Rounded up: a line too many rather than one too few.
+/// For masters of 0.1.0. Rounded up: a line too many rather than one too few.
 fn seconds_since(moment: jiff::Timestamp) -> u64 {
     let passed = jiff::Timestamp::now().duration_since(moment);
     u64::try_from(passed.as_secs() + 1).unwrap_or(1).max(1)

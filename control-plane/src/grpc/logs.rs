@@ -50,7 +50,7 @@ fn wanted(request: &LogsRequest) -> LogStream {
         timestamps: request.timestamps,
         tail_lines: request.tail_lines,
         since_seconds: request.since_seconds,
-        since_ms: None,
+        since_ms: request.since_ms,
         limit_bytes: request.limit_bytes,
     }
 }

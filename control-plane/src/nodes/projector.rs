@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use xebec_api::kinds::{NODE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RUNTIME_CLASS, VOLUME_ATTACHMENT};
 use xebec_api::pod::Referent;
 use xebec_api::storage::{CsiFacts, UNNEEDED};
-use xebec_api::{Catalogue, Kind, value};
+use xebec_api::{Catalogue, Kind, Object, value};
 use xebec_controllers::{ObjectRef, Resource};
 use xebec_proto::v1::node_down::Message;
 use xebec_proto::v1::{Attachment, ClaimedVolume, Reference, StorageNoted};
@@ -251,6 +251,10 @@ impl Lookup for Content<'_> {
         Some((stored.revision, stored.to_json()))
     }
 
+    fn node(&self, name: &str) -> Option<Object> {
+        Some(self.0.get(&NODE, None, name)?.object)
+    }
+
     fn handler(&self, class: &str) -> Option<String> {
         let class = self.0.get(&RUNTIME_CLASS, None, class)?.object.to_value();
         value::text(&class, "/handler").map(str::to_owned)
@@ -263,7 +267,7 @@ impl Lookup for Content<'_> {
         let volume = self.0.get(&PERSISTENT_VOLUME, None, name)?;
         let facts = volume.object.volume()?;
         facts.claim.as_ref().filter(|claim| claim.uid == found.meta().uid)?;
-        let node = self.0.get(&NODE, None, node_name)?.object;
+        let node = self.node(node_name)?;
         let refusal = if facts.can_be_had_from(node.meta()) {
             String::new()
         } else {

@@ -280,3 +280,25 @@ fn http() -> auto::Builder<TokioExecutor> {
         .adaptive_window(true);
     builder
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_outlasts_the_rest_that_clients_give_it() {
+        let (mut client, server) = tokio::io::duplex(4096);
+        let answer = |_| async { Ok::<_, std::convert::Infallible>(http::Response::new(String::new())) };
+        let service = hyper::service::service_fn(answer);
+        tokio::spawn(async move { http().serve_connection(TokioIo::new(server), service).await.is_ok() });
+        let mut is_answered_after = async |rest: u64| {
+            tokio::time::sleep(Duration::from_secs(rest)).await;
+            let is_sent = client.write_all(b"GET / HTTP/1.1\r\nHost: m1\r\n\r\n").await.is_ok();
+            is_sent && client.read(&mut [0; 4096]).await.unwrap() > 0
+        };
+        assert!(is_answered_after(0).await && is_answered_after(91).await);
+        assert!(!is_answered_after(101).await);
+    }
+}

@@ -28,7 +28,7 @@ async fn a_new_cluster_serves_everybody_what_is_theirs() {
 
 async fn anonymous_callers_get_what_is_for_all(master: &Master) {
     let nobody = nobody(master);
-    for path in ["/healthz", "/livez", "/readyz", "/version"] {
+    for path in ["/healthz", "/livez", "/readyz", "/version", "/version/"] {
         assert_eq!(get(master, &nobody, path).await.0, 200, "{path}");
     }
     for page in ["livez", "readyz"] {
@@ -55,6 +55,9 @@ async fn anonymous_callers_get_what_is_for_all(master: &Master) {
 
 async fn the_admin_finds_the_default_objects(master: &Master) {
     let admin = admin(master);
+    for (timeout, code) in [("30s", 200), ("soon", 400)] {
+        assert_eq!(get(master, &admin, &format!("/api/v1/namespaces?timeout={timeout}")).await.0, code, "{timeout}");
+    }
     let names = |list: &Value| -> Vec<String> {
         let items = list["items"].as_array().unwrap();
         items.iter().map(|item| item["metadata"]["name"].as_str().unwrap().to_owned()).collect()

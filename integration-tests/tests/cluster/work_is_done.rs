@@ -19,6 +19,7 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<()> {
     let client = cluster.client();
     client.run_with_input(&["apply", "-f", "-"], MANIFESTS)?;
     let done = wait::until("the Job to end", SOON, || unloaded(&client))
+        .and_then(|()| wait::until("the search to succeed", SOON, || found(&client)))
         .and_then(|()| wait::until("the watch to be called", SOON, || called(&client)))
         .and_then(|()| wait::until("a second pump", MEASURED, || manned(&client)));
     client.run_with_input(&["delete", "-f", "-"], MANIFESTS)?;
@@ -35,8 +36,16 @@ fn unloaded(client: &Client) -> Result<()> {
     let ended = json!([status["completedIndexes"], status["failedIndexes"], status["succeeded"], status["failed"]]);
     ensure!(ended == json!(["0-2", "3", 3, 1]), "{status}");
     ensure!(holds(&status, "Failed") && status["uncountedTerminatedPods"].is_null(), "{status}");
-    let said = client.run(&["logs", "-n", "default", "-l", "batch.kubernetes.io/job-completion-index=1"])?;
+    let said =
+        client.run(&["logs", "-n", "default", "-l", "job-name=unload,batch.kubernetes.io/job-completion-index=1"])?;
     ensure!(said.contains("unload-1 does part 1"), "{said}");
+    Ok(())
+}
+
+fn found(client: &Client) -> Result<()> {
+    let status = client.get(&["job", "search", "-n", "default"])?["status"].take();
+    let has_succeeded = holds(&status, "SuccessCriteriaMet") && holds(&status, "Complete");
+    ensure!(has_succeeded && status["completedIndexes"] == "0", "{status}");
     Ok(())
 }
 

@@ -44,6 +44,7 @@ pub fn refusal(
         return None;
     }
     let never = needs_other_system(pod.spec()).or_else(|| sets_forbidden_sysctl(pod.spec(), unsafe_sysctls));
+    let never = never.or_else(|| pod.references.means_other_nodes.then(means_other_nodes));
     if never.is_some() {
         return never;
     }
@@ -59,6 +60,13 @@ pub fn has_started(pod: &Pod) -> bool {
 fn needs_other_system(spec: &PodSpec) -> Option<Problem> {
     let os = spec.os.as_ref().filter(|os| os.name != "linux")?;
     Some(rejected("PodOSNotSupported".to_owned(), &format!("it is for {}, and this node runs linux", os.name)))
+}
+
+fn means_other_nodes() -> Problem {
+    rejected(
+        "NodeAffinity".to_owned(),
+        "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector",
+    )
 }
 
 fn sets_forbidden_sysctl(spec: &PodSpec, allowed: &[String]) -> Option<Problem> {
@@ -143,6 +151,9 @@ mod tests {
         check(&sets("kernel.msgmax"), &[], Some("SysctlForbidden"));
         check(&pod("p", json!({"containers": [], "os": {"name": "linux"}})), &[], None);
         check(&pod("p", json!({"containers": [], "os": {"name": "windows"}})), &[], Some("PodOSNotSupported"));
+        let mut astray = asking("p", "1");
+        astray.references.means_other_nodes = true;
+        check(&astray, &[], Some("NodeAffinity"));
     }
 
     #[test]

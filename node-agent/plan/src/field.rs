@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Container, ObjectFieldSelector, Pod, ResourceFi
 use xebec_go_template::quoted;
 
 use crate::addresses::Addresses;
-use crate::resources::{NodeSize, shown};
+use crate::resources::{self, NodeSize, as_container, shown};
 
 /// What a container may be told of its pod and node.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,7 @@ impl Surroundings<'_> {
         Some(map.and_then(|map| map.get(key)).cloned().unwrap_or_default())
     }
 
-    /// The value of a container's request or limit; absent if there is no such resource or container.
+    /// The value of a container's request or limit, or of its pod's limit where it has none; absent if there is no such resource or container.
     pub fn resource(&self, selector: &ResourceFieldSelector, container: Option<&Container>) -> Option<String> {
         let spec = self.pod.spec.as_ref()?;
         let named = selector.container_name.as_deref().filter(|name| !name.is_empty());
@@ -64,7 +64,10 @@ impl Surroundings<'_> {
             Some(name) => crate::pod::event::container_of(spec, name),
             None => container.map(Cow::Borrowed),
         }?;
-        shown(&container, &selector.resource, selector.divisor.as_ref(), &self.node)
+        let whole = as_container(spec);
+        let limit = selector.resource.strip_prefix("limits.");
+        let inherits = limit.is_some_and(|name| resources::limit(&container, name).is_none());
+        shown(if inherits { &whole } else { &container }, &selector.resource, selector.divisor.as_ref(), &self.node)
     }
 }
 

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Container, PodSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use xebec_api::pod::containers;
 
-use crate::resources::whole;
+use crate::resources::{as_container, whole};
 
 /// How resources, and directories of the kernel, are called.
 const PREFIX: &str = "hugepages-";
@@ -78,10 +78,25 @@ pub fn limits(container: &Container, sizes: &[PageSize]) -> BTreeMap<String, i64
     sizes.iter().map(requested).collect()
 }
 
+/// The same of the sizes that a pod requests as a whole.
+pub fn pod_limits(spec: &PodSpec, sizes: &[PageSize]) -> BTreeMap<String, i64> {
+    limits(&as_container(spec), sizes).into_iter().filter(|(_, bytes)| *bytes > 0).collect()
+}
+
+/// The same of a container in its pod: it shares in the pod's pages of a size that it does not request.
+pub fn limits_in(spec: &PodSpec, container: &Container, sizes: &[PageSize]) -> BTreeMap<String, i64> {
+    let mut own = limits(container, sizes);
+    for (size, bytes) in pod_limits(spec, sizes) {
+        own.entry(size).and_modify(|own| *own = if *own == 0 { bytes } else { *own });
+    }
+    own
+}
+
 /// The pages that a volume of this medium consists of; `None`: another medium.
 pub fn of_medium(medium: &str, spec: &PodSpec) -> Result<Option<PageSize>, HugePagesError> {
     let Some(size) = medium.strip_prefix(MEDIUM) else { return Ok(None) };
-    let resources = containers(spec).filter_map(|container| container.resources.as_ref()?.requests.as_ref());
+    let resources = containers(spec).map(|container| &container.resources).chain([&spec.resources]);
+    let resources = resources.filter_map(|resources| resources.as_ref()?.requests.as_ref());
     let requested: BTreeSet<PageSize> =
         resources.flat_map(BTreeMap::keys).filter_map(|name| PageSize::of_resource(name)).collect();
     let unrequested = || HugePagesError::Unrequested(medium.to_owned());
@@ -121,6 +136,18 @@ mod tests {
         let spec = spec(&["hugepages-2Mi"]);
         let limits = limits(&spec.containers[0], &SIZES);
         assert_eq!(limits, BTreeMap::from([("2MB".to_owned(), 1 << 30), ("1GB".to_owned(), 0)]));
+    }
+
+    #[test]
+    fn containers_share_the_pages_of_their_pod() {
+        let mut spec = spec(&["hugepages-2Mi", "cpu"]);
+        spec.resources = serde_json::from_value(json!({"requests": {"hugepages-2Mi": "2Gi"}})).unwrap();
+        let of =
+            |container: usize| limits_in(&spec, &spec.containers[container], &SIZES).into_values().collect::<Vec<_>>();
+        assert_eq!([of(0), of(1)], [[0, 1 << 30], [0, 2 << 30]]);
+        assert_eq!(pod_limits(&spec, &SIZES), BTreeMap::from([("2MB".to_owned(), 2 << 30)]));
+        spec.containers.clear();
+        assert_eq!(of_medium("HugePages", &spec), Ok(Some(SIZES[0])));
     }
 
     #[test]

@@ -45,6 +45,8 @@ pub struct References {
     tokens: Tokens,
     trust_bundles: TrustBundles,
     handler: Option<String>,
+    /// The masters have found that the pod's node selector or affinity does not mean this node.
+    pub means_other_nodes: bool,
 }
 
 impl References {

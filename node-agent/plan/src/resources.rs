@@ -43,6 +43,16 @@ pub fn limits(container: &Container) -> Limits {
     }
 }
 
+/// The same in its pod. Where it has no limit it gets that of the whole pod, since programs size themselves by their own cgroups.
+pub fn limits_in(spec: &PodSpec, container: &Container) -> Limits {
+    let (own, whole) = (limits(container), limits(&as_container(spec)));
+    Limits {
+        cpu_quota_us: own.cpu_quota_us.or(whole.cpu_quota_us),
+        memory_bytes: own.memory_bytes.or(whole.memory_bytes),
+        ..own
+    }
+}
+
 /// What all containers of a pod may use together. Their weights count only among themselves: between pods the pods' own do. CPU is limited
 /// by what the pod itself names; memory also where each container is limited, for files in memory that one has left count against none.
 pub fn pod_limits(spec: &PodSpec) -> Limits {
@@ -187,7 +197,7 @@ fn memory_request(container: &Container) -> i64 {
 }
 
 /// What the pod names as a whole, as if one container did.
-fn as_container(spec: &PodSpec) -> Container {
+pub(crate) fn as_container(spec: &PodSpec) -> Container {
     Container { resources: spec.resources.clone(), ..Container::default() }
 }
 
@@ -222,7 +232,7 @@ pub struct NodeSize {
     pub storage_bytes: i64,
 }
 
-fn limit<'a>(container: &'a Container, name: &str) -> Option<&'a Quantity> {
+pub(crate) fn limit<'a>(container: &'a Container, name: &str) -> Option<&'a Quantity> {
     container.resources.as_ref()?.limits.as_ref()?.get(name)
 }
 

@@ -3,7 +3,7 @@
 //! A pod that asks for it does not start, and its status names the field: one that ran without what it asked for would be less safe, or
 //! do something else, than its author believes.
 
-use k8s_openapi::api::core::v1::{AppArmorProfile, Container, PodSpec};
+use k8s_openapi::api::core::v1::{AppArmorProfile, Container, PodSpec, SELinuxOptions};
 
 /// What the kernel can confine processes by.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +24,7 @@ pub fn of_pod(spec: &PodSpec, kernel: Modules) -> Option<String> {
         ("hostUsers", spec.host_users == Some(false) && !kernel.user_namespaces),
         ("os", os.is_some_and(|os| os != "linux")),
         ("securityContext.appArmorProfile", !kernel.apparmor && confines(context.app_armor_profile.as_ref())),
-        ("securityContext.seLinuxOptions", kernel.selinux && context.se_linux_options.is_some()),
+        ("securityContext.seLinuxOptions", kernel.selinux && labels(context.se_linux_options.as_ref())),
     ];
     fields.into_iter().find(|(_, asked)| *asked).map(|(field, _)| field.to_owned())
 }
@@ -34,9 +34,14 @@ pub fn of_container(container: &Container, kernel: Modules) -> Option<String> {
     let context = container.security_context.clone().unwrap_or_default();
     let fields = [
         ("securityContext.appArmorProfile", !kernel.apparmor && confines(context.app_armor_profile.as_ref())),
-        ("securityContext.seLinuxOptions", kernel.selinux && context.se_linux_options.is_some()),
+        ("securityContext.seLinuxOptions", kernel.selinux && labels(context.se_linux_options.as_ref())),
     ];
     fields.into_iter().find(|(_, asked)| *asked).map(|(field, _)| format!("containers[{}].{field}", container.name))
+}
+
+/// Many charts name the field and nothing in it.
+fn labels(options: Option<&SELinuxOptions>) -> bool {
+    options.is_some_and(|options| *options != SELinuxOptions::default())
 }
 
 /// `RuntimeDefault` stands for what there is on the node, be it nothing.
@@ -84,6 +89,8 @@ mod tests {
         let with_modules = Modules { selinux: true, apparmor: true, ..Modules::default() };
         let labelled = serde_json::from_value(json!({"name": "c", "securityContext": labels})).unwrap();
         assert!(of_container(&labelled, with_modules).is_some());
+        let empty = serde_json::from_value(json!({"name": "c", "securityContext": {"seLinuxOptions": {}}})).unwrap();
+        assert_eq!(of_container(&empty, with_modules), None);
         let profile = json!({"appArmorProfile": {"type": "Localhost", "localhostProfile": "web"}});
         let confined = serde_json::from_value(json!({"name": "c", "securityContext": profile})).unwrap();
         assert_eq!(of_container(&confined, with_modules), None);

@@ -22,9 +22,9 @@ pub(super) fn processes(most: u64) -> Setting {
     ("pids", "pids.max", most.to_string())
 }
 
-/// The most bytes of memory of all pods. In version 1 they might swap, so both count together. The kernel takes no limit for both that is
+/// The most bytes of memory. In version 1 they might swap, so both count together. The kernel takes no limit for both that is
 /// below the one for memory: of the first and the last one counts, whether there may be more than before or less.
-pub(super) fn memory(unified: bool, most: u64) -> Vec<Setting> {
+pub(super) fn memory(unified: bool, most: impl ToString) -> Vec<Setting> {
     let (alone, both) = ("memory.limit_in_bytes", "memory.memsw.limit_in_bytes");
     let files = if unified { vec!["memory.max"] } else { vec![both, alone, both] };
     files.into_iter().map(|file| ("memory", file, most.to_string())).collect()
@@ -33,13 +33,12 @@ pub(super) fn memory(unified: bool, most: u64) -> Vec<Setting> {
 /// What a pod may use.
 pub(super) fn settings_v1(limits: &Limits) -> Vec<Setting> {
     let quota = limits.cpu_quota_us.unwrap_or(-1);
-    let memory = limits.memory_bytes.unwrap_or(-1);
-    vec![
+    let cpu = [
         weight(false, limits.cpu_shares),
         ("cpu", "cpu.cfs_period_us", limits.cpu_period_us.to_string()),
         ("cpu", "cpu.cfs_quota_us", quota.to_string()),
-        ("memory", "memory.limit_in_bytes", memory.to_string()),
-    ]
+    ];
+    cpu.into_iter().chain(memory(false, limits.memory_bytes.unwrap_or(-1))).collect()
 }
 
 /// The same in version 2.

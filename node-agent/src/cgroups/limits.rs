@@ -1,5 +1,7 @@
 //! What pods may take: each of them, those of a class, and all together.
 
+use std::collections::BTreeMap;
+
 use xebec_node_plan::eviction::thresholds::Room;
 use xebec_node_plan::resources::{Limits, QosClass, shares};
 
@@ -26,6 +28,14 @@ impl Cgroups {
         let settings = settings.into_iter().filter(|(_, file, _)| fits || *file != "memory.max");
         let processes = self.most.processes_of_pod.map(files::processes);
         settings.chain(processes).for_each(|setting| self.set(&cgroup, &setting));
+    }
+
+    /// Sets the bytes that a pod's containers may have together in huge pages, by the names of their sizes.
+    pub fn limit_huge_pages(&self, uid: &str, limits: &BTreeMap<String, i64>) {
+        let ending = if self.unified { "max" } else { "limit_in_bytes" };
+        for (size, bytes) in limits {
+            self.write(&self.pod(uid), "hugetlb", &format!("hugetlb.{size}.{ending}"), &bytes.to_string());
+        }
     }
 
     /// Sets how much a container may swap, where cgroups are of version 2. The OCI runtime cannot say it of one whose memory has no limit.
@@ -66,6 +76,10 @@ impl Cgroups {
     }
 
     fn set(&self, cgroup: &str, (hierarchy, file, value): &Setting) {
+        self.write(cgroup, hierarchy, file, value);
+    }
+
+    fn write(&self, cgroup: &str, hierarchy: &str, file: &str, value: &str) {
         if let Err(error) = std::fs::write(self.path(hierarchy, cgroup).join(file), value) {
             tracing::debug!(cgroup, file, value, %error, "a limit of pods could not be set");
         }
@@ -100,6 +114,8 @@ mod tests {
         std::fs::write(mount.path().join("xebec/podu/memory.current"), "3000\n").unwrap();
         assert_eq!([limit(2048), limit(3000)], ["4096", "3000"]);
         assert_eq!(read(mount.path(), "xebec/podu/pids.max"), "100");
+        cgroups.limit_huge_pages("u", &BTreeMap::from([("2MB".to_owned(), 4 << 20)]));
+        assert_eq!(read(mount.path(), "xebec/podu/hugetlb.2MB.max"), "4194304");
     }
 
     #[test]
@@ -141,6 +157,10 @@ mod tests {
         let files = ["pids/xebec/pids.max", "memory/xebec/memory.limit_in_bytes"];
         assert_eq!(files.map(|file| read(mount.path(), file)), ["900", "8192"]);
         assert_eq!(read(mount.path(), "memory/xebec/memory.memsw.limit_in_bytes"), "8192");
+        make(mount.path(), &["memory/xebec/podu"]);
+        let limits = Limits { memory_bytes: Some(4096), ..Limits::default() };
+        Cgroups { unified: false, ..Cgroups::at(mount.path()) }.limit_pod("u", &limits);
+        assert_eq!(read(mount.path(), "memory/xebec/podu/memory.memsw.limit_in_bytes"), "4096");
     }
 
     #[test]

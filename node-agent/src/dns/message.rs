@@ -152,6 +152,16 @@ pub(super) fn turn(reply: &mut Message, by: usize) {
     }
 }
 
+/// Whether a reply follows from the cluster's names alone: an alias may lead outside, and several addresses take turns.
+pub(super) fn lasts(reply: &Message) -> bool {
+    let is_plain = match reply.answers.as_slice() {
+        [] => true,
+        [only] => only.record_type() != RecordType::CNAME,
+        _ => false,
+    };
+    is_plain && reply.response_code != ResponseCode::ServFail
+}
+
 /// Another server's reply as it is sent. One that came by a stream may be too long for a datagram.
 pub(super) fn hand_on(reply: Vec<u8>, request: &Message, transport: Transport) -> Option<Vec<u8>> {
     if transport == Transport::Tcp || reply.len() <= usize::from(request.max_payload()) {

@@ -12,6 +12,7 @@ mod exchange;
 mod forwarder;
 mod message;
 mod metrics;
+mod replies;
 mod resolvers;
 mod server;
 #[cfg(test)]

@@ -23,8 +23,12 @@ pub fn resolv_conf(given: Option<&Path>) -> String {
             String::new()
         });
     }
-    let own = std::fs::read_to_string(OWN).unwrap_or_default();
-    let behind = is_for_node_only(&own).then(|| std::fs::read_to_string(BEHIND_RESOLVED).ok()).flatten();
+    of_system(Path::new(OWN), Path::new(BEHIND_RESOLVED))
+}
+
+fn of_system(own: &Path, behind_resolved: &Path) -> String {
+    let own = std::fs::read_to_string(own).unwrap_or_default();
+    let behind = is_for_node_only(&own).then(|| std::fs::read_to_string(behind_resolved).ok()).flatten();
     behind.unwrap_or(own)
 }
 
@@ -73,6 +77,19 @@ fn read(given: Option<&Path>) -> Arc<[SocketAddr]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn servers_behind_systemd_resolved_are_found() {
+        let directory = tempfile::tempdir().unwrap();
+        let [own, behind] = ["own", "behind"].map(|name| directory.path().join(name));
+        let found = |file: &Path, server: &str| {
+            std::fs::write(file, format!("nameserver {server}\n")).unwrap();
+            name_servers(&of_system(&own, &behind))[0].to_string()
+        };
+        assert_eq!(found(&own, "127.0.0.53"), "127.0.0.53", "nothing is behind it");
+        assert_eq!(found(&behind, "192.0.2.1"), "192.0.2.1");
+        assert_eq!(found(&own, "192.0.2.2"), "192.0.2.2");
+    }
 
     #[test]
     fn servers_are_those_of_the_file() {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, Query, ResponseCode};
+use hickory_proto::rr::RecordType;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -19,6 +20,7 @@ use xebec_node_plan::dns::{Answer, Authority, Upstream, Zone};
 
 use super::forwarder::Forwarder;
 use super::metrics::QueryInfo;
+use super::replies::Replies;
 use super::{Resolvers, Transport, exchange, message};
 use crate::network::{KnownNames, LocalAddresses};
 
@@ -32,6 +34,19 @@ const SILENCE: Duration = Duration::from_secs(10);
 const LARGEST_REQUEST: usize = 4096;
 /// Aliases of aliases are followed so far; longer chains are rings.
 const LONGEST_CHAIN: usize = 8;
+
+/// What a client is sent.
+struct Reply {
+    bytes: Vec<u8>,
+    /// What was asked for, if the reply stays the same until the names change.
+    lasting: Option<RecordType>,
+}
+
+impl Reply {
+    fn once(bytes: Vec<u8>) -> Reply {
+        Reply { bytes, lasting: None }
+    }
+}
 
 /// See the module's documentation.
 pub struct NameServer {
@@ -81,19 +96,37 @@ impl NameServer {
 
     /// What is known is answered at once. Who asks for more waits beside those that come next; the forwarder bounds how many.
     async fn serve_datagrams(self: Arc<NameServer>, socket: Arc<UdpSocket>) -> io::Result<Infallible> {
-        let mut packet = vec![0; LARGEST_REQUEST];
+        let (mut packet, mut replies) = (vec![0; LARGEST_REQUEST], Replies::default());
         loop {
             let (length, client) = socket.recv_from(&mut packet).await?;
+            let request = &packet[..length];
             if !self.serves(client.ip()) {
                 continue;
             }
-            let (server, request) = (self.clone(), packet[..length].to_vec());
-            let mut answer = Box::pin(async move { server.answer(&request, client.ip(), Transport::Udp).await });
+            if let Some(reply) = self.repeat(&mut replies, request, client.ip()) {
+                send(&socket, client, &reply).await;
+                continue;
+            }
+            let (server, own) = (self.clone(), request.to_vec());
+            let mut answer = Box::pin(async move { server.answer(&own, client.ip(), Transport::Udp).await });
             match futures::poll!(&mut answer) {
-                Poll::Ready(reply) => send(&socket, client, reply).await,
+                Poll::Ready(Some(Reply { bytes, lasting })) => {
+                    lasting.into_iter().for_each(|kind| replies.put(request, kind, &bytes));
+                    send(&socket, client, &bytes).await;
+                }
+                Poll::Ready(None) => {}
                 Poll::Pending => drop(tokio::spawn(send_later(socket.clone(), client, answer))),
             }
         }
+    }
+
+    /// The reply that the same request has had since the names last changed.
+    fn repeat(&self, replies: &mut Replies, request: &[u8], client: IpAddr) -> Option<Vec<u8>> {
+        let start = Instant::now();
+        let (kind, reply) = replies.get(self.names.changes(), request)?;
+        let asked = QueryInfo { transport: Transport::Udp, client, kind };
+        self.names.metrics().answered(&asked, Some(&reply), start.elapsed());
+        Some(reply)
     }
 
     /// Where none can be taken for a moment, as without a free file descriptor, datagrams are answered all the same.
@@ -124,7 +157,7 @@ impl NameServer {
             let exchange = async {
                 let request = exchange::read(&mut stream).await?;
                 let reply = self.answer(&request, client, Transport::Tcp).await;
-                exchange::write(&mut stream, &reply.ok_or(io::ErrorKind::InvalidData)?).await
+                exchange::write(&mut stream, &reply.ok_or(io::ErrorKind::InvalidData)?.bytes).await
             };
             timeout(SILENCE, exchange).await??;
         }
@@ -139,29 +172,30 @@ impl NameServer {
         is_pod || self.local.has(client)
     }
 
-    async fn answer(&self, packet: &[u8], client: IpAddr, transport: Transport) -> Option<Vec<u8>> {
+    async fn answer(&self, packet: &[u8], client: IpAddr, transport: Transport) -> Option<Reply> {
         let start = Instant::now();
         let request = match message::read(packet) {
             Ok(request) => request,
-            Err(refusal) => return refusal,
+            Err(refusal) => return refusal.map(Reply::once),
         };
         let reply = self.reply(&request, packet, transport).await;
         let asked = QueryInfo { transport, client, kind: request.queries[0].query_type };
-        self.names.metrics().answered(&asked, reply.as_deref(), start.elapsed());
+        self.names.metrics().answered(&asked, reply.as_ref().map(|reply| &reply.bytes[..]), start.elapsed());
         reply
     }
 
-    async fn reply(&self, request: &Message, packet: &[u8], transport: Transport) -> Option<Vec<u8>> {
+    async fn reply(&self, request: &Message, packet: &[u8], transport: Transport) -> Option<Reply> {
         let (answer, authority) = self.look_up(&request.queries[0]);
         let failure = || message::reply(request, ResponseCode::ServFail);
         let reply = match answer {
             Answer::Elsewhere(servers) => match self.forwarder.ask(packet, transport, &servers).await {
-                Some(reply) => return message::hand_on(reply, request, transport),
+                Some(reply) => return message::hand_on(reply, request, transport).map(Reply::once),
                 None => failure(),
             },
             answer => self.compose(request, answer, &authority).await.unwrap_or_else(|_| failure()),
         };
-        message::encode(&reply, request, transport)
+        let lasting = message::lasts(&reply).then_some(request.queries[0].query_type);
+        Some(Reply { bytes: message::encode(&reply, request, transport)?, lasting })
     }
 
     fn look_up(&self, query: &Query) -> (Answer, Authority) {
@@ -231,13 +265,14 @@ fn tasks(processors: usize) -> usize {
     (processors / 2).clamp(1, 4)
 }
 
-async fn send_later(socket: Arc<UdpSocket>, client: SocketAddr, reply: impl Future<Output = Option<Vec<u8>>>) {
-    send(&socket, client, reply.await).await;
+async fn send_later(socket: Arc<UdpSocket>, client: SocketAddr, reply: impl Future<Output = Option<Reply>>) {
+    if let Some(reply) = reply.await {
+        send(&socket, client, &reply.bytes).await;
+    }
 }
 
-async fn send(socket: &UdpSocket, client: SocketAddr, reply: Option<Vec<u8>>) {
-    let Some(reply) = reply else { return };
-    if let Err(error) = socket.send_to(&reply, client).await {
+async fn send(socket: &UdpSocket, client: SocketAddr, reply: &[u8]) {
+    if let Err(error) = socket.send_to(reply, client).await {
         tracing::debug!(%client, %error, "a DNS answer could not be sent");
     }
 }

@@ -194,6 +194,21 @@ async fn names_of_the_cluster_are_answered_here_and_all_others_by_the_resolver()
 }
 
 #[tokio::test]
+async fn who_asks_again_gets_the_same_until_the_name_changes() {
+    let (server, names) = serve(&[]).await;
+    tell(&mut names.write());
+    let found = async |name: &str| said(&ask(server, &format!("{name}.shop.svc.cluster.local."), RecordType::A).await);
+    for last in [9, 10] {
+        let till = Service::new(Target::Address([10, 43, 0, last].into()), vec![], []);
+        names.write().set(ServiceName { namespace: "shop".into(), name: "till".into() }, till);
+        let expected = format!(r#"NoError ["till.shop.svc.cluster.local. 10.43.0.{last}"]"#);
+        assert_eq!([found("till").await, found("till").await], [expected.as_str(); 2]);
+    }
+    let turns = [found("crowd").await, found("crowd").await, found("crowd").await, found("crowd").await];
+    assert!(turns.iter().any(|turn| *turn != turns[0]), "addresses take turns");
+}
+
+#[tokio::test]
 async fn a_search_path_that_leads_nowhere_takes_no_time() {
     let (server, names) = serve(&[]).await;
     tell(&mut names.write());

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, InvalidHeaderValue};
+use http::uri::PathAndQuery;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{Either, Empty, Full};
 use hyper::body::Incoming;
@@ -74,7 +75,8 @@ fn translated<B>(node: &str, request: &Request<B>) -> Result<Request<Empty<Bytes
     }
     let token = request.headers().get(AUTHORIZATION);
     let token = token.ok_or((StatusCode::UNAUTHORIZED, "Unauthorized: send the token of a ServiceAccount"))?;
-    let forwarded = Request::builder().method(request.method()).uri(format!("/api/v1/nodes/{node}/proxy{path}"));
+    let page = request.uri().path_and_query().map_or(path, PathAndQuery::as_str);
+    let forwarded = Request::builder().method(request.method()).uri(format!("/api/v1/nodes/{node}/proxy{page}"));
     let forwarded = forwarded.header(AUTHORIZATION, token).body(Empty::new());
     forwarded.map_err(|_| (StatusCode::BAD_REQUEST, "the path cannot be sent on"))
 }
@@ -100,7 +102,8 @@ mod tests {
         };
         let page = |page: &str| Ok(format!("/api/v1/nodes/n1/proxy/{page}"));
         assert_eq!(asked("GET", "/metrics/resource", Some("Bearer t")), page("metrics/resource"));
-        assert_eq!(asked("HEAD", "/stats/summary?only_cpu_and_memory=true", Some("Bearer t")), page("stats/summary"));
+        let summary = "stats/summary?only_cpu_and_memory=true";
+        assert_eq!(asked("HEAD", &format!("/{summary}"), Some("Bearer t")), page(summary));
         assert_eq!(asked("GET", "/metrics", None), Err(401));
         assert_eq!(asked("POST", "/run/a/b/c?cmd=ls", Some("Bearer t")), Err(405));
         for path in ["/", "/containerLogs/a/b/c", "/logs/", "/api/v1/secrets", "//metrics"] {

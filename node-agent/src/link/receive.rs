@@ -137,7 +137,8 @@ impl Receiver {
         }
         self.mention(Some(uid));
         let PodAssigned { revision, references, volumes, device_claims, runtime_handler: handler, .. } = assigned;
-        self.work(Work::Pod { revision, pod: Box::new(pod), references, volumes, device_claims, handler }).await
+        let (pod, means_other_nodes) = (Box::new(pod), assigned.means_other_nodes);
+        self.work(Work::Pod { revision, pod, references, volumes, device_claims, handler, means_other_nodes }).await
     }
 
     async fn pod_removed(&mut self, removed: PodRemoved) -> Result<(), Ended> {

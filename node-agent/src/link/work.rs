@@ -28,6 +28,8 @@ pub enum Work {
         device_claims: Vec<DeviceClaim>,
         /// The handler that its RuntimeClass names.
         handler: Option<String>,
+        /// Its node selector or affinity does not mean this node.
+        means_other_nodes: bool,
     },
     /// The pod object is gone: whatever still runs of it must stop.
     PodRemoved(PodRemoved),

@@ -2,6 +2,7 @@
 //! master can be reached answers as the one before it did.
 
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ const KEEP: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, Default)]
 pub struct KnownNames {
     names: Arc<RwLock<Names>>,
+    /// How often somebody has had them to change.
+    changes: Arc<AtomicU64>,
     /// How those who ask for names fare.
     metrics: Arc<Metrics>,
 }
@@ -26,7 +29,7 @@ pub struct KnownNames {
 impl KnownNames {
     /// What was known when they were saved.
     pub(super) fn of(saved: &Saved<Names>) -> KnownNames {
-        KnownNames { names: Arc::new(RwLock::new(saved.value().clone())), metrics: Arc::default() }
+        KnownNames { names: Arc::new(RwLock::new(saved.value().clone())), ..KnownNames::default() }
     }
 
     /// Saves them when they have changed, again and again.
@@ -66,7 +69,15 @@ impl KnownNames {
     }
 
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, Names> {
-        self.names.write().unwrap_or_else(PoisonError::into_inner)
+        let names = self.names.write().unwrap_or_else(PoisonError::into_inner);
+        // With the lock: who sees the new number and then reads, reads what has changed.
+        self.changes.fetch_add(1, Ordering::Release);
+        names
+    }
+
+    /// What was read after this number was given holds until there is another.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
     }
 }
 

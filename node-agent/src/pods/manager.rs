@@ -101,10 +101,11 @@ impl Pods {
         self.tasks.spawn(removing);
         while let Some(Some(work)) = self.stop.run_until_cancelled(work.recv()).await {
             match work {
-                Work::Pod { revision, pod, references, volumes, device_claims, handler } => {
+                Work::Pod { revision, pod, references, volumes, device_claims, handler, means_other_nodes } => {
                     let mut references = refers_to(&references, volumes);
                     device_claims.into_iter().for_each(|claim| put_device_claim(&mut references, claim));
                     references.set_handler(handler);
+                    references.means_other_nodes = means_other_nodes;
                     self.assign(revision, *pod, references);
                 }
                 Work::PodRemoved(removed) => self.remove(&removed.uid),

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Container;
 use xebec_node_plan::addresses::Addresses;
 use xebec_node_plan::field::Surroundings;
+use xebec_node_plan::huge_pages;
 use xebec_node_plan::pod::action::Desired;
 use xebec_node_plan::resources::{Limits, pod_limits, sandbox_limits};
 
@@ -81,7 +82,7 @@ impl PodContext {
     /// What a container may use.
     pub fn limits(&self, container: &Container) -> Limits {
         let swap_bytes = self.node.swap.map_or(0, |swap| swap.of(self.desired.spec(), container));
-        Limits { swap_bytes, ..self.node.cpus.limits(self.uid(), container) }
+        Limits { swap_bytes, ..self.node.cpus.limits(self.uid(), self.desired.spec(), container) }
     }
 
     /// What its containers may use together. `in_sandbox`: the pod's runtime keeps them in one.
@@ -92,6 +93,13 @@ impl PodContext {
         }
         let swap_bytes = self.node.swap.map_or(0, |swap| swap.of_pod(spec));
         Limits { swap_bytes, ..pod_limits(spec) }
+    }
+
+    /// Sets what its containers may use together, in the cgroup that the first of them has brought.
+    fn limit_whole(&self, in_sandbox: bool) {
+        let cgroups = &self.node.cgroups;
+        cgroups.limit_pod(self.uid(), &self.limits_together(in_sandbox));
+        cgroups.limit_huge_pages(self.uid(), &huge_pages::pod_limits(self.desired.spec(), &self.node.page_sizes));
     }
 
     /// Has a container that was made, or given other limits, swap no more than it may. Where none may, their pods' limits see to that.

@@ -252,6 +252,8 @@ pub(super) async fn launch(pod: &PodContext, spec: &ContainerSpec) -> Result<Cre
         Ok(())
     } else {
         let (uid, container) = (pod.uid(), &spec.owner.container);
+        // Before its program runs: the kernel takes no limit that has been passed.
+        pod.limit_whole(false);
         pod.limit_swap(&spec.cgroup, &spec.limits);
         let placed = pod.node.cpus.place(uid, container, &spec.cgroup);
         placed.and_then(|()| pod.node.numa.bind(uid, container, &spec.cgroup))
@@ -268,7 +270,9 @@ pub(super) async fn launch(pod: &PodContext, spec: &ContainerSpec) -> Result<Cre
         runtime.delete(&spec.id).await?;
         return Err(error);
     }
-    pod.node.cgroups.limit_pod(pod.uid(), &pod.limits_together(is_sandboxed));
+    if is_sandboxed {
+        pod.limit_whole(true);
+    }
     pod.node.share_out();
     // The one before goes only now: containers of a pod share a shim, which ends with the last of them.
     forget_before(pod, &spec.owner.container, spec.owner.attempt).await;
@@ -303,7 +307,7 @@ fn specification(
     given: Hardware,
 ) -> Result<ContainerSpec, Failure> {
     let spec = pod.desired.spec();
-    let huge_pages = huge_pages::limits(container, &pod.node.page_sizes);
+    let huge_pages = huge_pages::limits_in(spec, container, &pod.node.page_sizes);
     let is_sandboxed = context.runner.has_sandbox();
     let cpus = if is_sandboxed { CpuSet::default() } else { pod.node.cpus.give(pod.uid(), spec, container)? };
     let hardware = Hardware { cpus, huge_pages, ..given };

@@ -14,6 +14,7 @@ use xebec_proto::member::Holder;
 use xebec_proto::peer::Envelope;
 use xebec_proto::peer::peer_client::PeerClient;
 
+use crate::config::Timing;
 use crate::world::{Caller, PeerNetwork, Traffic};
 
 /// TCP and TLS take three round trips, and some work of both sides. A dead host answers nothing; its channel must be free for the next
@@ -98,12 +99,19 @@ pub(crate) struct Peers {
     network: Arc<dyn PeerNetwork>,
     cluster_id: String,
     node_id: u64,
+    connect_timeout: Duration,
     channels: Mutex<BTreeMap<(u64, String, ChannelKind), Channel>>,
 }
 
 impl Peers {
     pub(crate) fn new(network: Arc<dyn PeerNetwork>, cluster_id: &str, node_id: u64) -> Peers {
-        Peers { network, cluster_id: cluster_id.to_owned(), node_id, channels: Mutex::default() }
+        let (cluster_id, channels) = (cluster_id.to_owned(), Mutex::default());
+        Peers { network, cluster_id, node_id, connect_timeout: CONNECT_TIMEOUT, channels }
+    }
+
+    /// Members that are so far apart that they need a long election timeout take as long to connect.
+    pub(crate) fn with_timing(self, timing: Timing) -> Peers {
+        Peers { connect_timeout: CONNECT_TIMEOUT.max(timing.election_timeout), ..self }
     }
 
     /// What stands at the head of a message to a member.
@@ -125,8 +133,35 @@ impl Peers {
         }
         let endpoint: Endpoint = address.parse().map_err(|_| PeerError::Address { address: address.to_owned() })?;
         let dial = |source| PeerError::Dial { address: address.to_owned(), source };
-        let channel = self.network.channel(to, &endpoint, kind.traffic(), CONNECT_TIMEOUT).map_err(dial)?;
+        let channel = self.network.channel(to, &endpoint, kind.traffic(), self.connect_timeout).map_err(dial)?;
         channels.insert(key, channel.clone());
         Ok(channel)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Notes how long it is given, and connects nobody.
+    #[derive(Default)]
+    struct FakeNetwork(Mutex<Vec<Duration>>);
+
+    impl PeerNetwork for FakeNetwork {
+        fn channel(&self, _: u64, _: &Endpoint, _: Traffic, timeout: Duration) -> Result<Channel, DialError> {
+            self.0.lock().unwrap().push(timeout);
+            Ok(Channel::from_static("http://127.0.0.1:1").connect_lazy())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_long_election_timeout_gives_connections_as_long() {
+        let network = Arc::new(FakeNetwork::default());
+        for election_timeout in [None, Some(Duration::from_secs(5))] {
+            let peers =
+                Peers::new(network.clone(), "fleet", 1).with_timing(Timing::new(None, election_timeout).unwrap());
+            peers.client(2, "127.0.0.1:1", ChannelKind::Log).unwrap();
+        }
+        assert_eq!(*network.0.lock().unwrap(), [CONNECT_TIMEOUT, Duration::from_secs(5)]);
     }
 }

@@ -197,7 +197,11 @@ impl<'a> LogFollower<'a> {
     /// What came later is read from its beginning.
     fn request(&self, source: &Source) -> LogsRequest {
         let request = request(self.session, &source.pod, source.container.clone(), self.arguments, self.many);
-        if source.is_old { request } else { LogsRequest { tail_lines: None, since_seconds: None, ..request } }
+        if source.is_old {
+            request
+        } else {
+            LogsRequest { tail_lines: None, since_seconds: None, since_ms: None, ..request }
+        }
     }
 
     /// On a terminal each pod has its colour; elsewhere there is a prefix only for who asks for it.
@@ -300,7 +304,7 @@ pub(super) async fn read(
 
 /// For what came after that moment, and a second before.
 pub(super) fn since(request: LogsRequest, heard: Instant) -> LogsRequest {
-    LogsRequest { tail_lines: None, since_seconds: Some(heard.elapsed().as_secs() + 1), ..request }
+    LogsRequest { tail_lines: None, since_seconds: Some(heard.elapsed().as_secs() + 1), since_ms: None, ..request }
 }
 
 async fn pour(
@@ -331,8 +335,8 @@ mod tests {
 
     #[test]
     fn reading_goes_on_a_second_before_the_last_word() {
-        let request = LogsRequest { tail_lines: Some(3), follow: true, ..LogsRequest::default() };
+        let request = LogsRequest { tail_lines: Some(3), since_ms: Some(7), follow: true, ..LogsRequest::default() };
         let again = since(request.clone(), Instant::now());
-        assert_eq!(again, LogsRequest { tail_lines: None, since_seconds: Some(1), ..request });
+        assert_eq!(again, LogsRequest { tail_lines: None, since_seconds: Some(1), since_ms: None, ..request });
     }
 }

@@ -1,8 +1,8 @@
 //! How a Service is reached beside its cluster address, and who may: traffic policies, further addresses, source ranges.
 
-use k8s_openapi::api::core::v1::{LoadBalancerIngress, ServiceSpec};
+use k8s_openapi::api::core::v1::LoadBalancerIngress;
 use xebec_api::Meta;
-use xebec_api::service::{ServiceFacts, is_left_to_others};
+use xebec_api::service::{ServiceFacts, is_left_to_others, source_ranges};
 use xebec_proto::v1::{AddressRange, NetworkService};
 
 use super::ranges::{Block, ranges};
@@ -22,7 +22,7 @@ pub(super) fn add(service: NetworkService, meta: &Meta, facts: &ServiceFacts) ->
         external_local: spec.external_traffic_policy.as_deref() == Some(LOCAL),
         health_check_port: port.unwrap_or_default(),
         balancer_addresses: balancer_addresses(ingress),
-        source_ranges: source_ranges(spec),
+        source_ranges: admitted(&source_ranges(meta, spec)),
         external_addresses: spec.external_ips.clone().unwrap_or_default(),
         ..service
     }
@@ -35,9 +35,8 @@ pub(super) fn balancer_addresses(ingress: &[LoadBalancerIngress]) -> Vec<String>
 }
 
 /// No range at all lets everybody in, and agents of older releases know none of IPv6. So where nobody may come by IPv4, a range says it.
-fn source_ranges(spec: &ServiceSpec) -> Vec<AddressRange> {
-    let listed = spec.load_balancer_source_ranges.as_deref().unwrap_or_default();
-    let blocks = listed.iter().filter_map(|text| text.trim().parse().ok());
+fn admitted(listed: &[&str]) -> Vec<AddressRange> {
+    let blocks = listed.iter().filter_map(|text| text.parse().ok());
     let blocks: Vec<Block> = blocks.map(|whole| Block { whole, except: Vec::new() }).collect();
     let mut ranges = ranges(&blocks);
     if !listed.is_empty() && blocks.iter().all(|block| block.whole.is_ipv6()) {

@@ -23,6 +23,7 @@ mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use xebec_api::Object;
 use xebec_api::pod::Referent;
 use xebec_controllers::{ObjectRef, Resource};
 use xebec_proto::v1::network_change::Change as NetworkItem;
@@ -85,6 +86,8 @@ pub(super) trait Lookup {
     fn volume(&self, node: &str, claim: &RefKey) -> Option<ClaimedVolume>;
     /// The handler that a RuntimeClass names.
     fn handler(&self, class: &str) -> Option<String>;
+    /// A Node.
+    fn node(&self, name: &str) -> Option<Object>;
 }
 
 /// Which generations the nodes have programmed.
@@ -329,7 +332,10 @@ impl Projection {
         let found = references::of(pod).filter_map(|key| Some(reference(&key, lookup.reference(&key)?)));
         let bundles = references::trust_bundles(pod).flat_map(|wanted| self.trust_bundles.referred_to(&wanted));
         let device_claims = references::device_claims(pod);
+        let is_passed_over =
+            |node: Object| pod.pod().is_some_and(|pod| !pod.demand.selects(&node.meta().labels, &told.node));
         Message::PodAssigned(PodAssigned {
+            means_other_nodes: lookup.node(&told.node).is_some_and(is_passed_over),
             revision: told.at.revision,
             pod_json: pod.with_revision(told.at.revision),
             references: found.chain(bundles).collect(),

@@ -35,6 +35,10 @@ impl Lookup for Store {
         })
     }
 
+    fn node(&self, name: &str) -> Option<Object> {
+        Object::from_value(json!({"metadata": {"name": name, "labels": {"host": name}}})).ok()
+    }
+
     fn handler(&self, class: &str) -> Option<String> {
         self.0.get(class).map(|revision| format!("{class}-{revision}"))
     }
@@ -120,7 +124,8 @@ fn describe(message: &Message) -> String {
             let handler = assigned.runtime_handler.iter().map(|handler| format!(" in {handler}")).collect::<String>();
             let claims: String = assigned.device_claims.iter().map(claim).collect();
             let (name, revision) = (&pod["metadata"]["name"], assigned.revision);
-            format!("assigned {name}@{revision}{going} {references:?}{volumes}{handler}{claims}")
+            let astray = if assigned.means_other_nodes { " for other nodes" } else { "" };
+            format!("assigned {name}@{revision}{going} {references:?}{volumes}{handler}{claims}{astray}")
         }
         Message::PodRemoved(removed) => format!("removed {} {}", removed.name, removed.uid),
         Message::ReferenceChanged(changed) => {
@@ -248,6 +253,24 @@ fn service() -> Value {
     json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "till", "namespace": "shop"},
         "spec": {"clusterIP": "10.43.0.9", "sessionAffinity": "ClientIP",
             "ports": [{"name": "http", "port": 80, "protocol": "TCP"}]}})
+}
+
+#[test]
+fn a_node_is_told_that_a_pod_means_others() {
+    let mut story = story();
+    let selecting = |name: &str| with(pod(name, "n1", name), "/spec/nodeSelector", json!({"host": name}));
+    story.put(
+        selecting("n1"),
+        expect![[r#"
+        n1: assigned "n1"@1 []
+    "#]],
+    );
+    story.put(
+        selecting("n2"),
+        expect![[r#"
+        n1: assigned "n2"@2 [] for other nodes
+    "#]],
+    );
 }
 
 #[test]

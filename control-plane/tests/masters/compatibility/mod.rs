@@ -4,6 +4,7 @@
 //! (`contract.tsv`, read off that master's audit log), and what clients do on a whole cluster (`clients.tsv`, which
 //! `integration-tests` holds to the audit logs there). `cargo xtask compatibility` writes all of them and the page.
 
+mod actors;
 mod operations;
 mod page;
 

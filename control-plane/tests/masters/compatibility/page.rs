@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::actors::actors;
 use super::operations::{Operation, Operations};
 
 const VERBS: [&str; 8] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
@@ -22,7 +23,8 @@ const CLIENTS: [(&str, &str); 7] = [
 const PROGRAMS: &str = "
 ## Published programs
 
-Tests install [what people deploy](testing.md#published-programs), such as cert-manager and Flux, and see whether it works. Not tried:
+Tests install [what people deploy](testing.md#published-programs), such as cert-manager and Flux, and see whether it works.
+metrics-server needs `--kubelet-insecure-tls`, [as with kubelets](monitoring.md#kubectl-top) whose certificates nobody has signed. Not tried:
 
 - the storage drivers csi-driver-host-path, csi-driver-nfs and csi-driver-smb: Go's module proxy refused their modules. The Secrets Store
   driver is tried, and the sidecars of the others with a driver of our own;
@@ -86,6 +88,7 @@ pub(super) fn page(facts: &Facts) -> String {
     for (_, version) in versions {
         page.push_str(&table(facts, version));
     }
+    page.push_str(&actors(&facts.served));
     page.push_str(&documents(facts));
     page.push_str(&unstable(facts));
     page.push_str(PROGRAMS);

@@ -1,8 +1,8 @@
 //! What nodes do with packets, beside those who do the same: a bare veth, kube-proxy, CoreDNS and nginx.
 //!
 //! ```text
-//!  m1 master   w1, w2 nodes   w3 kube-proxy, CoreDNS, nginx   w4 servers behind Services
-//!   └────────────┴──────────────┴──────────────────────────────┴── a bridge
+//!  m1 master   w1, w2 nodes   w3 kube-proxy, CoreDNS   w4 servers behind Services
+//!   └────────────┴──────────────┴───────────────────────┴── a bridge
 //! ```
 //!
 //! Each is a network namespace. Clients and most servers are in this process, with sockets in those namespaces.
@@ -39,7 +39,7 @@ use crate::report::row::{Column, Goal, Row, Value};
 use crate::report::table;
 use crate::rig::{Usage, write_certificates_for};
 use dns::QueryRoute;
-use rivals::{PAGE, Running, SECURE};
+use rivals::{PAGE, SECURE};
 use services::{Contender, Services};
 
 /// For a name server that starts to know all Services.
@@ -208,21 +208,17 @@ impl Stage {
         Ok(said(vec![row("answers to questions for names".to_owned(), "/s", columns, Goal::AtLeast(2.0))]))
     }
 
-    /// Ours is asked at the node's own port, as clients from outside ask it.
+    /// Both run in pods, and are asked at ports of their node, as clients from outside ask them.
     async fn proxies(&self, plan: &Plan) -> Result<Vec<Row>> {
         let certificates = self.directory.join("certificates");
         std::fs::create_dir_all(&certificates).context("make a directory for certificates")?;
-        let names = [&self.node, &self.others].map(|host| host.address.to_string()).to_vec();
-        write_certificates_for(&certificates, names, 0)?;
+        write_certificates_for(&certificates, vec![self.node.address.to_string()], 0)?;
         let pod = SocketAddr::new(self.servers.address, PAGE);
-        let _running: [Running; 2] = [
-            rivals::page(&self.servers, &self.directory)?,
-            rivals::proxy(&self.others, &self.directory, &certificates, pod)?,
-        ];
+        let _page = rivals::page(&self.servers, &self.directory)?;
+        ask(&self.connection, Method::POST, pods::PODS, &rivals::proxy("w1", &certificates, pod)?).await?;
         proxy::open(&self.connection, &certificates, pod).await?;
         let tls = proxy::trust(&certificates)?;
-        let doors = [(&self.node, HTTPS), (&self.others, SECURE)];
-        let doors = doors.map(|(host, port)| SocketAddr::new(host.address, port));
+        let doors = [HTTPS, SECURE].map(|port| SocketAddr::new(self.node.address, port));
         for door in doors {
             proxy::until_open(door, &tls).await?;
         }

@@ -21,7 +21,7 @@ use crate::api::client::Connection;
 use crate::load::{Figures, micros};
 use crate::report::row::{Column, Goal, Row, Value as Number};
 
-const PODS: &str = "/api/v1/namespaces/default/pods";
+pub(super) const PODS: &str = "/api/v1/namespaces/default/pods";
 const SERVICES: &str = "/api/v1/namespaces/default/services";
 /// Ends as soon as it is told to.
 const COMMAND: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; while true; do sleep 1000 & wait; done"];
@@ -142,7 +142,7 @@ fn process(pod: &Value) -> Result<i32> {
 }
 
 /// Without variables for Services: those for ten thousand are more than Linux starts a program with.
-fn pod(name: &str, node: &str, app: &str) -> Value {
+pub(super) fn pod(name: &str, node: &str, app: &str) -> Value {
     let container = json!({"name": "main", "image": BUSYBOX, "command": COMMAND, "imagePullPolicy": "Never"});
     let spec = json!({
         "nodeName": node, "containers": [container], "automountServiceAccountToken": false, "enableServiceLinks": false,

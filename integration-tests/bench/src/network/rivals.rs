@@ -1,10 +1,11 @@
-//! The programs of others, each on a host that the benchmark has made.
+//! The programs of others, each on a host that the benchmark has made, or in a pod.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use serde_json::{Value, json};
 use xebec_integration_tests::hosts::Host;
 use xebec_integration_tests::process::Process;
 
@@ -13,6 +14,7 @@ pub(super) const PAGE: u16 = 9080;
 pub(super) const SECURE: u16 = 9443;
 /// Bytes of the page.
 pub(super) const SIZE: usize = 1024;
+const NGINX: &str = "/usr/sbin/nginx";
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Programs that are compared with ours.
@@ -88,26 +90,46 @@ pub(super) fn coredns(host: &Host, program: &Path, kubeconfig: &Path, directory:
 pub(super) fn page(host: &Host, directory: &Path) -> Result<Running> {
     let address = SocketAddr::new(host.address, PAGE);
     let server = format!("server {{ listen {address}; location / {{ return 200 \"{}\"; }} }}", "x".repeat(SIZE));
-    nginx(host, &directory.join("page"), &server)
+    let config = configure(&directory.join("page"), &server)?;
+    Running::start(host, Path::new(NGINX), &["-e", "stderr", "-c", &config], &directory.join("page.log"))
 }
 
-/// nginx as a proxy over TLS, with the certificate in this directory.
-pub(super) fn proxy(host: &Host, directory: &Path, certificates: &Path, pod: SocketAddr) -> Result<Running> {
-    let (address, certificates) = (SocketAddr::new(host.address, SECURE), certificates.display());
+/// A pod in which nginx is a proxy over TLS, with the certificate in this directory. Like ours it is behind a port of its node, and
+/// requests as much. Its program is the machine's.
+pub(super) fn proxy(node: &str, certificates: &Path, pod: SocketAddr) -> Result<Value> {
+    let at = certificates.display().to_string();
     let server = format!(
         "upstream pods {{ server {pod}; keepalive 64; keepalive_requests 1000000000; }}
   server {{
-    listen {address} ssl http2;
-    ssl_certificate {certificates}/leaf.pem;
-    ssl_certificate_key {certificates}/key.pem;
+    listen {SECURE} ssl http2;
+    ssl_certificate {at}/leaf.pem;
+    ssl_certificate_key {at}/key.pem;
     location / {{ proxy_pass http://pods; proxy_http_version 1.1; proxy_set_header Connection \"\"; }}
   }}"
     );
-    nginx(host, &directory.join("proxy"), &server)
+    let config = configure(&certificates.join("proxy"), &server)?;
+    let shared =
+        ["/usr", "/lib", "/lib64", "/etc/group", &at].into_iter().filter(|path| Path::new(path).exists()).enumerate();
+    let volume = |(index, path): (usize, &str)| {
+        let name = format!("v{index}");
+        (
+            json!({"name": name, "hostPath": {"path": path}}),
+            json!({"name": name, "mountPath": path, "readOnly": path != at}),
+        )
+    };
+    let (volumes, mounts): (Vec<Value>, Vec<Value>) = shared.map(volume).unzip();
+    let mut proxy = super::pods::pod("nginx", node, "nginx");
+    proxy["spec"]["volumes"] = json!(volumes);
+    let container = &mut proxy["spec"]["containers"][0];
+    container["command"] = json!([NGINX, "-e", "stderr", "-c", config]);
+    container["volumeMounts"] = json!(mounts);
+    container["ports"] = json!([{"containerPort": SECURE, "hostPort": SECURE}]);
+    container["resources"] = json!({"requests": {"cpu": "50m"}});
+    Ok(proxy)
 }
 
-/// A worker for each core. Whatever nginx writes is in its directory.
-fn nginx(host: &Host, directory: &Path, server: &str) -> Result<Running> {
+/// Writes a configuration with a worker for each core, and gives its path. Whatever nginx writes is in that directory.
+fn configure(directory: &Path, server: &str) -> Result<String> {
     std::fs::create_dir_all(directory).with_context(|| format!("make {}", directory.display()))?;
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
     let temporary = temporary.map(|kind| format!("  {kind}_temp_path {}/{kind};\n", directory.display())).concat();
@@ -118,6 +140,5 @@ fn nginx(host: &Host, directory: &Path, server: &str) -> Result<Running> {
     );
     let config = directory.join("nginx.conf");
     std::fs::write(&config, text).with_context(|| format!("write {}", config.display()))?;
-    let arguments = ["-e", "stderr", "-c", &config.display().to_string()];
-    Running::start(host, Path::new("/usr/sbin/nginx"), &arguments, &directory.with_extension("log"))
+    Ok(config.display().to_string())
 }

@@ -16,7 +16,8 @@ pub(super) fn play(story: &Story) -> Result<()> {
     change(story)?;
     edit(story)?;
     apply_on_the_server(story)?;
-    move_to_the_server(story)
+    move_to_the_server(story)?;
+    move_to_xebec(story)
 }
 
 fn create_and_apply(story: &Story) -> Result<()> {
@@ -97,6 +98,15 @@ fn move_to_the_server(story: &Story) -> Result<()> {
     let owners = story.says("get cm moved --show-managed-fields -o yaml", "operation: Apply")?;
     ensure!(!owners.contains("operation: Update"), "the client's side still owns fields: {owners}");
     story.says_of(&config("moin"), "diff --server-side -f -", "").map(drop)
+}
+
+/// `xebec` applies on the server's side, and removes what kubectl's file had and its own has not.
+fn move_to_xebec(story: &Story) -> Result<()> {
+    let config = |value: &str| config(value).replace("card", "taken");
+    story.says_of(&config("ahoy, farewell: bye"), "apply -f -", "created")?;
+    story.xebec.run_with_input(&["apply", "-f", "-"], &config("moin"))?;
+    story.prints("get cm taken -o jsonpath={.data}", r#"{"greeting":"moin"}"#)?;
+    story.says("delete cm taken", "deleted").map(drop)
 }
 
 /// What is left goes, in each of the ways in which things go.

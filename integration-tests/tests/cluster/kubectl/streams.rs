@@ -25,7 +25,11 @@ fn commands(story: &Story) -> Result<()> {
     ensure!((failed.code, failed.output.as_str()) == (3, "out\n"), "exec gives {failed:?}");
     ensure!(failed.errors.starts_with("err\n"), "exec gives {failed:?}");
     let attached = "run cat -i --rm --restart=Never --image=localhost/busybox:1 --image-pull-policy=IfNotPresent --quiet --command -- cat";
-    story.says_of("hello from here\n", attached, "hello from here").map(drop)
+    story.says_of("hello from here\n", attached, "hello from here")?;
+    // It may have ended before anybody is attached.
+    story
+        .says(&attached.replace("run cat", "run brief").replace("-- cat", "-- echo brief words"), "brief words")
+        .map(drop)
 }
 
 fn files(story: &Story) -> Result<()> {

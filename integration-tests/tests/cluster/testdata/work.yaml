@@ -16,6 +16,22 @@ spec:
         image: localhost/busybox:1
         command: [sh, -c, 'echo "$(hostname) does part $JOB_COMPLETION_INDEX"; test $JOB_COMPLETION_INDEX != 3 || exit 7']
 ---
+# It has succeeded when its first part has, which the other would outlast.
+apiVersion: batch/v1
+kind: Job
+metadata: {name: search, namespace: default}
+spec:
+  completionMode: Indexed
+  completions: 2
+  parallelism: 2
+  successPolicy: {rules: [{succeededIndexes: '0'}]}
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 1
+      containers:
+      - {name: boat, image: 'localhost/busybox:1', command: [sh, -c, 'test $JOB_COMPLETION_INDEX = 0 || exec sleep 600']}
+---
 apiVersion: batch/v1
 kind: CronJob
 metadata: {name: watch, namespace: default}

@@ -37,7 +37,7 @@ pub fn on_disk(spec: &PodSpec) -> impl Iterator<Item = &Volume> {
 
 /// Whether it has to be measured what a pod writes.
 pub fn is_limited(spec: &PodSpec) -> bool {
-    let has_limit = spec.containers.iter().any(|container| limit(container).is_some())
+    let has_limit = lasting(spec).any(|container| limit(container).is_some())
         || on_disk(spec).any(|volume| volume_limit(volume).is_some());
     has_limit && !is_critical(spec)
 }
@@ -51,7 +51,7 @@ pub fn excess(spec: &PodSpec, written: &StorageUsage) -> Option<String> {
         (used > bytes(limit)).then(message)
     });
     let container = || {
-        spec.containers.iter().find_map(|container| {
+        lasting(spec).find_map(|container| {
             let limit = limit(container)?;
             let (name, used) = (&container.name, written.containers.get(&container.name).copied().unwrap_or(0));
             let message = || format!("Container {name} exceeded its local ephemeral storage limit \"{}\".", limit.0);
@@ -63,12 +63,18 @@ pub fn excess(spec: &PodSpec, written: &StorageUsage) -> Option<String> {
 
 /// Together containers may write what they may each, if each has a limit; or as much as an init container before them may.
 fn of_pod(spec: &PodSpec, written: &StorageUsage) -> Option<String> {
-    if !spec.containers.iter().all(|container| limit(container).is_some()) {
+    if !lasting(spec).all(|container| limit(container).is_some()) {
         return None;
     }
     let limit = u64::try_from(asked(spec, Sort::Limits).get(RESOURCE)?.value()).unwrap_or(0);
     let message = || format!("Pod ephemeral local storage usage exceeds the total limit of containers {limit}.");
     (written.total() > limit).then(message)
+}
+
+/// The containers that run to the pod's end: sidecars too.
+fn lasting(spec: &PodSpec) -> impl Iterator<Item = &Container> {
+    let sidecars = spec.init_containers.iter().flatten().filter(|one| one.restart_policy.as_deref() == Some("Always"));
+    sidecars.chain(&spec.containers)
 }
 
 fn limit(container: &Container) -> Option<&Quantity> {
@@ -129,6 +135,15 @@ mod tests {
         };
         assert_eq!(excess(&limited, &with_init(100)), None);
         assert!(excess(&limited, &with_init(101)).unwrap().ends_with("limit of containers 100."));
+    }
+
+    #[test]
+    fn a_sidecar_has_its_limit_too() {
+        let mut limited = spec([Some("10"), None], &json!([]));
+        let sidecar = Container { restart_policy: Some("Always".to_owned()), ..limited.containers.remove(0) };
+        limited.init_containers = Some(vec![sidecar]);
+        assert!(is_limited(&limited));
+        assert!(excess(&limited, &written([11, 0], 0)).unwrap().starts_with("Container a exceeded"));
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Fetches images from registries.
 //!
+//! Requests, tokens and redirects are our own, on reqwest: the crate `oci-client` follows whatever place of tokens a registry names, and
+//! knows neither mirrors' paths nor client certificates.
+//!
 //! ```text
 //! steps::image ─▶ Pulls ─▶ one pull for each image and set of credentials, a bounded number at a time
 //!                            │ Files: which servers, which credentials of the node

@@ -122,7 +122,7 @@ impl Stage {
         let (revision, volumes) = (self.revision, self.volumes.clone());
         let (device_claims, handler) = (self.device_claims.clone(), self.handler.clone());
         let (pod, references) = (Box::new(pod.clone()), self.references.clone());
-        let work = Work::Pod { revision, pod, references, volumes, device_claims, handler };
+        let work = Work::Pod { revision, pod, references, volumes, device_claims, handler, means_other_nodes: false };
         self.work.send(work).await.unwrap();
     }
 

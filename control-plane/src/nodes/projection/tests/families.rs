@@ -67,6 +67,22 @@ fn the_first_address_may_be_of_ipv6_and_the_only_one() {
     check(&["None"], ("", "", false));
 }
 
+#[test]
+fn nodes_are_told_who_may_come_by_which_way() {
+    let mut story = story();
+    let mut service =
+        with(service(), "/metadata/annotations", json!({xebec_api::service::SOURCE_RANGES: "192.0.2.0/31, x"}));
+    let spec = json!({"type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": 30_007,
+        "externalIPs": ["198.51.100.7"]});
+    spec.as_object().unwrap().iter().for_each(|(field, value)| service["spec"][field] = value.clone());
+    let first = told(&story.put_at(0, service.clone()));
+    assert_eq!((first.external_local, first.health_check_port), (true, 30_007));
+    assert_eq!(first.external_addresses, ["198.51.100.7"]);
+    assert_eq!(first.source_ranges.iter().map(|range| &range.last).collect::<Vec<_>>(), ["192.0.2.1"]);
+    let listed = with(service, "/spec/loadBalancerSourceRanges", json!(["203.0.113.0/24"]));
+    assert_eq!(told(&story.put_at(0, listed)).source_ranges[0].last, "203.0.113.255", "the field counts");
+}
+
 /// Agents of older releases read ranges of IPv4 only, and take none for everybody.
 #[test]
 fn source_ranges_of_ipv6_let_nobody_in_by_ipv4() {

@@ -183,6 +183,12 @@ fn a_pod_that_its_node_makes_go_ends_at_once_and_for_good() {
     story.check(&["release"]);
     let status = status(&story.desired, &story.observed, None, [10, 0, 0, 1].into(), story.now);
     assert_eq!((status.phase.as_deref(), status.reason.as_deref()), (Some("Failed"), Some("Evicted")));
+    let state = status.container_statuses.unwrap().remove(0).state.unwrap();
+    assert_eq!(
+        (state.terminated.map(|end| end.exit_code), state.waiting),
+        (Some(137), None),
+        "it waits for no restart"
+    );
     let disrupted = status.conditions.unwrap().into_iter().find(|condition| condition.type_ == "DisruptionTarget");
     assert_eq!(disrupted.unwrap().reason.as_deref(), Some("TerminationByKubelet"));
 }

@@ -47,6 +47,19 @@ fn a_container_gets_more_while_it_runs() {
 }
 
 #[test]
+fn every_condition_says_which_generation_it_is_about() {
+    let mut story = running(resources("500m", "64Mi"), json!({}));
+    ask(&mut story, resources("1", "128Mi"));
+    story.desired.pod.metadata.generation = Some(2);
+    story.settle();
+    let status = status(&story.desired, &story.observed, None, [10, 0, 0, 1].into(), story.now);
+    let conditions = status.conditions.unwrap();
+    assert!(conditions.iter().any(|condition| condition.type_ == "PodResizeInProgress"));
+    assert!(conditions.iter().all(|condition| condition.observed_generation == Some(2)), "{conditions:?}");
+    assert_eq!(status.observed_generation, Some(2));
+}
+
+#[test]
 fn what_others_have_is_waited_for_and_what_the_node_has_not_is_never_granted() {
     let mut story = running(resources("500m", "64Mi"), json!({}));
     let other = crate::promises::Requests { cpu_milli: 1000, memory_bytes: 0 };
