@@ -3,7 +3,7 @@
 use crate::hosts::{Families, Plan};
 
 /// All of them.
-pub fn all() -> [Plan; 13] {
+pub fn all() -> [Plan; 14] {
     [
         up(),
         test(),
@@ -13,6 +13,7 @@ pub fn all() -> [Plan; 13] {
         dev(),
         both(),
         alone(),
+        plugins(),
         package(),
         turnover(),
         node(),
@@ -59,6 +60,11 @@ pub fn both() -> Plan {
 /// Of the scenario about IPv6 alone.
 pub fn alone() -> Plan {
     Plan { prefix: "xebec-six".to_owned(), subnet: [10, 101, 0], masters: 2, workers: 2, families: Families::Ipv6 }
+}
+
+/// Of the scenario about CNI plugins.
+pub fn plugins() -> Plan {
+    Plan { prefix: "xebec-cni".to_owned(), subnet: [10, 102, 0], masters: 1, workers: 1, families: Families::Ipv4 }
 }
 
 /// Of `cargo xtask package --check`, one machine after the other.

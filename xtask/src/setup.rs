@@ -13,11 +13,12 @@ use xebec_integration_tests::conformance::Programs;
 /// A package with what it is for.
 type Package = (&'static str, &'static str);
 
-const PACKAGES: [Package; 13] = [
+const PACKAGES: [Package; 14] = [
     ("build-essential", "links Rust programs, compiles the little C that cryptography has"),
     ("busybox-static", "becomes the visitor's image"),
     ("ca-certificates", "fetches crates"),
     ("containerd", "runs containers"),
+    ("containernetworking-plugins", "connects pods by the Container Network Interface"),
     ("e2fsprogs", "makes the file systems whose power is cut"),
     ("faketime", "lets clocks jump"),
     ("iproute2", "builds hosts as network namespaces"),
@@ -45,10 +46,6 @@ pub(crate) const EARLIER: [Package; 1] =
 /// What the store is compared with.
 pub(crate) const ETCD: [Package; 1] = [("etcd-server", "is what the store is compared with")];
 
-/// What connects pods in a test of such plugins, and of the node that ours is compared with on the same containerd.
-pub(crate) const CNI: [Package; 1] =
-    [("containernetworking-plugins", "connects pods by the Container Network Interface")];
-
 /// What starts containers in place of runc.
 pub(crate) const CRUN: [Package; 1] = [("crun", "starts containers as runc does")];
 
@@ -67,7 +64,7 @@ pub(crate) fn for_tests(yes: bool) -> Result<()> {
     if !in_ci() {
         return Ok(());
     }
-    install(&[TOOLS.as_slice(), &CNI].concat(), yes)
+    install(&TOOLS, yes)
 }
 
 /// Builds the clients of the scenarios: kubectl, helm and programs on client libraries, from the language registries. For continuous

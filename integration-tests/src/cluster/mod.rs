@@ -177,6 +177,15 @@ impl Cluster {
         cleanup::remove_everything(&self.plan)
     }
 
+    /// Ends it after something was played on it, and gives how that went. The logs of a failure are kept.
+    pub fn end(self, played: Result<()>, say: &dyn Fn(&str)) -> Result<()> {
+        if played.is_ok() {
+            return self.stop();
+        }
+        self.leave(say);
+        played
+    }
+
     /// Keeps the logs and ends everything, whatever came before. `say` hears what happens.
     pub fn leave(self, say: &dyn Fn(&str)) {
         wait::resume();

@@ -39,13 +39,7 @@ fn play(cluster: &Cluster, plan: Plan) -> Result<()> {
     }
     let mut other = cluster.beside(plan)?;
     let played = join(&mut other).and_then(|()| speak(&other));
-    match played {
-        Ok(()) => other.stop(),
-        Err(error) => {
-            other.leave(&|said| eprintln!("  {said}"));
-            Err(error)
-        }
-    }
+    other.end(played, &|said| eprintln!("  {said}"))
 }
 
 fn join(cluster: &mut Cluster) -> Result<()> {

@@ -38,11 +38,13 @@ mod more_addresses;
 mod names;
 mod nobody_notices;
 mod one_machine;
+mod own_plugins;
 mod pods_replaced;
 mod policies_hold;
 mod policy_matrix;
 mod programs;
 mod room_made;
+mod service_policies;
 mod shop_opens;
 mod static_pod;
 mod strangers;
@@ -97,6 +99,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "what_is_installed_is_upgraded_and_leaves_nothing", play: installed::play },
     Scenario { name: "pods_and_services_speak_over_both_families", play: families::both },
     Scenario { name: "a_cluster_of_ipv6_only", play: families::alone },
+    Scenario { name: "pods_are_connected_by_plugins_of_ones_own", play: own_plugins::play },
+    Scenario { name: "services_of_each_policy_lead_whom_they_should", play: service_policies::play },
     Scenario { name: "a_storage_driver_in_a_pod_mounts_volumes", play: driver_mounts::play },
     Scenario { name: "a_driver_in_a_pod_gives_devices", play: device_claimed::play },
     Scenario { name: "what_a_plan_says_comes_true", play: foretold::play },

@@ -87,7 +87,7 @@ mod tests {
         let limits = Limits { cpu_shares: 1024, cpu_period_us: 100_000, memory_bytes, ..Limits::default() };
         let values =
             |settings: Vec<Setting>| -> Vec<String> { settings.into_iter().map(|(_, _, value)| value).collect() };
-        assert_eq!(values(settings_v1(&limits)), ["1024", "100000", "-1", "4096"]);
+        assert_eq!(values(settings_v1(&limits)), ["1024", "100000", "-1", "4096", "4096", "4096"]);
         assert_eq!(values(settings_v2(&limits)), ["39", "max 100000", "4096", "0"]);
         let unlimited = Limits { memory_bytes: None, ..limits };
         assert_eq!(values(settings_v2(&unlimited))[2..], ["max", "0"], "no pod swaps");

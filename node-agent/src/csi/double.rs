@@ -9,12 +9,13 @@ use tonic::{Request, Response, Status};
 use xebec_node_plan::csi::directories::Directories;
 use xebec_proto::csi::node_server::{Node, NodeServer};
 use xebec_proto::csi::node_service_capability::{Rpc, rpc};
+use xebec_proto::csi::volume_usage::Unit;
 use xebec_proto::csi::{
     NodeExpandVolumeRequest, NodeExpandVolumeResponse, NodeGetCapabilitiesRequest, NodeGetCapabilitiesResponse,
     NodeGetInfoRequest, NodeGetInfoResponse, NodeGetVolumeStatsRequest, NodeGetVolumeStatsResponse,
     NodePublishVolumeRequest, NodePublishVolumeResponse, NodeServiceCapability, NodeStageVolumeRequest,
     NodeStageVolumeResponse, NodeUnpublishVolumeRequest, NodeUnpublishVolumeResponse, NodeUnstageVolumeRequest,
-    NodeUnstageVolumeResponse,
+    NodeUnstageVolumeResponse, VolumeUsage,
 };
 use xebec_proto::plugin_registration::PluginInfo;
 
@@ -155,7 +156,7 @@ impl Node for DriverDouble {
         &self,
         _: Request<NodeGetCapabilitiesRequest>,
     ) -> Result<Response<NodeGetCapabilitiesResponse>, Status> {
-        let abilities = [rpc::Type::StageUnstageVolume, rpc::Type::ExpandVolume];
+        let abilities = [rpc::Type::StageUnstageVolume, rpc::Type::ExpandVolume, rpc::Type::GetVolumeStats];
         let capability = |one: rpc::Type| NodeServiceCapability { rpc: Some(Rpc { r#type: one.into() }) };
         Ok(Response::new(NodeGetCapabilitiesResponse { capabilities: abilities.map(capability).into() }))
     }
@@ -199,9 +200,14 @@ impl Node for DriverDouble {
 
     async fn node_get_volume_stats(
         &self,
-        _: Request<NodeGetVolumeStatsRequest>,
+        request: Request<NodeGetVolumeStatsRequest>,
     ) -> Result<Response<NodeGetVolumeStatsResponse>, Status> {
-        Err(Status::unimplemented("it has not said that it could"))
+        // Of a kibibyte, each file takes a byte.
+        let used = std::fs::read_dir(request.into_inner().volume_path)?.map(|_| 1).sum();
+        let usage = vec![VolumeUsage { unit: Unit::Bytes.into(), total: 1024, used, available: 1024 - used }];
+        let mut answer = NodeGetVolumeStatsResponse::default();
+        answer.usage.extend(usage);
+        Ok(Response::new(answer))
     }
 
     async fn node_expand_volume(

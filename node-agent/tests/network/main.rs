@@ -234,3 +234,18 @@ fn pods_are_reached_on_a_node_that_lets_nobody_in() {
     n1.serve("n1", 9000);
     n2.ask("192.0.2.1:9000").expect_err("the node is closed to all else");
 }
+
+/// firewalld keeps its table to itself, as long as it runs.
+#[test]
+fn a_firewall_that_takes_no_rules_of_others_is_told_of() {
+    let Some(world) = World::new("o") else { return };
+    let chain = "chain forward { type filter hook forward priority 0 ; policy drop ; }";
+    let mut owner = world.keep_rules(1, &format!("add table inet own {{ flags owner ; {chain} ; }}"));
+    let n1 = Node::start(&world, 1);
+    n1.sync(5, &[]);
+    world::until(|| n1.blocked().is_some());
+    let why = n1.blocked().unwrap();
+    assert!(why.starts_with("a firewall of the host may drop packets of pods (10.42.0.0/16)"), "{why}");
+    owner.kill().unwrap();
+    owner.wait().unwrap();
+}

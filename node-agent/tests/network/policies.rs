@@ -127,7 +127,11 @@ fn policies_keep_pods_in() {
     answers(a.ask("192.0.2.2:9000"), "n2");
     answers(a.ask(&b.endpoint()), "b");
     nobody_answers(&a, &c.endpoint());
-    n1.tell(8, Change::PolicyRemoved(name("out").unwrap()));
+    n1.change(8, service("b", "10.43.0.11:80", &[&b.endpoint()]));
+    n1.change(9, service("c", "10.43.0.12:80", &[&c.endpoint()]));
+    answers(a.ask("10.43.0.11:80"), "b");
+    nobody_answers(&a, "10.43.0.12:80");
+    n1.tell(10, Change::PolicyRemoved(name("out").unwrap()));
     answers(a.ask(&c.endpoint()), "c");
 }
 
@@ -234,7 +238,7 @@ fn pods_of_a_plugin_have_services_and_policies() {
     assert!(!world.has_device(1, "p-web"));
 }
 
-/// Those of Debian's `containernetworking-plugins`, which continuous integration has.
+/// Those of Debian's `containernetworking-plugins`, which `cargo xtask setup` installs.
 #[test]
 fn published_plugins_connect_pods() {
     let programs = PathBuf::from("/usr/lib/cni");

@@ -8,7 +8,7 @@ mod told;
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -88,12 +88,23 @@ impl World {
 
     /// Whether the node's kernel takes them; if not, none of them is there.
     pub(crate) fn takes_rules(&self, node: u8, rules: &str) -> bool {
+        self.nft(node, &["-f", "-"], rules).wait().unwrap().success()
+    }
+
+    /// Rules of a program that goes on until it is killed, and has a table for itself meanwhile.
+    pub(crate) fn keep_rules(&self, node: u8, rules: &str) -> Child {
+        let owner = self.nft(node, &["-i"], rules);
+        until(|| !self.takes_rules(node, "add chain inet own other") && self.takes_rules(node, "list table inet own"));
+        owner
+    }
+
+    fn nft(&self, node: u8, arguments: &[&str], rules: &str) -> Child {
         let namespace = format!("{}-n{node}", self.prefix);
         let mut nft = Command::new("ip");
-        nft.args(["netns", "exec", &namespace, "nft", "-f", "-"]).stdin(Stdio::piped());
+        nft.args(["netns", "exec", &namespace, "nft"]).args(arguments).stdin(Stdio::piped()).stdout(Stdio::null());
         let mut nft = nft.spawn().unwrap();
-        writeln!(nft.stdin.take().unwrap(), "{rules}").unwrap();
-        nft.wait().unwrap().success()
+        writeln!(nft.stdin.as_mut().unwrap(), "{rules}").unwrap();
+        nft
     }
 
     /// A firewall that lets nobody into the node, as ufw and firewalld have it.

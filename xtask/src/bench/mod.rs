@@ -181,7 +181,6 @@ fn busy(options: &BusyOptions) -> Result<()> {
 
 fn node(options: &NodeOptions) -> Result<()> {
     setup::run(options.yes)?;
-    setup::install(&setup::CNI, options.yes)?;
     compare("xebec-bench-node", &WITH_XEBEC, options.options.iter().cloned())
 }
 

@@ -1,6 +1,7 @@
 mod annotations;
 mod ending;
 mod gateways;
+mod grpc;
 mod streams;
 mod trusted;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
+use xebec_node_plan::csi::held_volumes::VolumeId;
 use xebec_node_plan::moment::Moment;
 use xebec_node_plan::pod::event::Event;
 use xebec_node_plan::pod::observed::{Observed, Preparation};
@@ -115,6 +116,22 @@ async fn a_volume_is_there_once_for_the_node_and_once_for_each_pod_whoever_is_re
     until_asked(&driver, &asked).await;
     after.close().await;
     assert_eq!(std::fs::read_dir(directory.path().join("kubelet/pods")).map_or(0, Iterator::count), 0);
+}
+
+#[tokio::test]
+async fn a_driver_says_how_full_the_volume_of_a_pod_is() {
+    let directory = tempfile::tempdir().unwrap();
+    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let _running = driver.start();
+    let mut stage = stage(directory.path(), &Arc::new(FakeRuntime::new(&["busybox"])), false).await;
+    stage.assign(&with_claim("p")).await;
+    stage.until("p", "it runs", Observed::any_running).await;
+    std::fs::write(place(directory.path(), "p").join("file"), "").unwrap();
+    let volume = VolumeId { driver: DRIVER.to_owned(), handle: "h".to_owned() };
+    let usage = stage.node.csi.usage("p", &volume).await.unwrap();
+    assert_eq!([usage.capacity_bytes, usage.used_bytes, usage.available_bytes], [1024, 1, 1023]);
+    assert_eq!(stage.node.csi.usage("q", &volume).await, None);
+    stage.close().await;
 }
 
 #[tokio::test]

@@ -11,7 +11,9 @@ use xebec_node_plan::pod::observed::{Fetch, Observed};
 use xebec_node_plan::reclaim::{ImageRules, ImageUses};
 use xebec_proto::v1::Reference;
 
+use super::double::NamedTokens;
 use super::stage::{Stage, deleted, pod};
+use crate::config::AgentConfig;
 use crate::containerd::Runtime;
 use crate::containerd::fake::FakeRuntime;
 use crate::images::registry::double::{Authentication, Fault, GZIP, Registry, digest};
@@ -76,6 +78,30 @@ async fn a_slow_pull_holds_up_nothing_but_its_container() {
     registry.until_asked(4).await;
     stage.assign(&deleted(&both, 30)).await;
     stage.until("both", "it has stopped", |observed| observed.reported_terminated).await;
+    stage.close().await;
+}
+
+#[tokio::test]
+async fn no_more_images_are_fetched_at_a_time_than_may_be() {
+    let (directory, registry) = (tempfile::tempdir().unwrap(), Registry::open().await);
+    ask_only(directory.path(), &registry);
+    let config = AgentConfig { max_parallel_image_pulls: 1, ..Stage::config(directory.path(), "xebec-fake") };
+    let mut stage = Stage::open_as(config, Arc::new(FakeRuntime::new(&[])), Arc::new(NamedTokens)).await;
+    let layers = [("slow", vec![7; 5000]), ("next", vec![8; 5000])];
+    (0..5).for_each(|_| registry.fault(&digest(&layers[0].1), Fault::Stall(1000)));
+    let pods = layers.each_ref().map(|(tag, layer)| {
+        registry.put_image(tag, json!({"of": tag}), &[(GZIP, layer.clone(), digest(b""))]);
+        pod(tag, &spec(&json!([{"name": "a", "image": format!("{}/a/b:{tag}", registry.address)}])))
+    });
+    stage.assign(&pods[0]).await;
+    registry.until_asked(4).await;
+    stage.assign(&pods[1]).await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let log = registry.log().concat();
+    let is_asked = |(_, layer): &(&str, Vec<u8>)| log.contains(&digest(layer)["sha256:".len()..][..4]);
+    assert_eq!(layers.each_ref().map(is_asked), [true, false], "{log}");
+    stage.remove("slow").await;
+    stage.until("next", "it has its turn, and runs", Observed::any_running).await;
     stage.close().await;
 }
 

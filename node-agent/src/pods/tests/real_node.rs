@@ -27,6 +27,7 @@ mod devices;
 mod endurance;
 mod faults;
 mod inside;
+mod limits;
 mod own;
 mod propagation;
 mod pulls;

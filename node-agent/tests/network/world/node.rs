@@ -168,6 +168,10 @@ impl Node {
     }
 
     /// What the node says of encryption.
+    pub(crate) fn blocked(&self) -> Option<String> {
+        self.network().blocked().borrow().clone()
+    }
+
     pub(crate) fn encryption(&self) -> Option<State> {
         self.network().encryption().borrow().clone()
     }

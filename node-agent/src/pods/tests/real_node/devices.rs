@@ -41,3 +41,44 @@ async fn real_containers_have_volumes_in_huge_pages() {
     stage.until_gone("pages").await;
     machine.end(stage).await;
 }
+
+/// A file as a disk, until it is dropped.
+struct LoopDevice(String);
+
+impl LoopDevice {
+    fn of(file: &Path) -> LoopDevice {
+        let made = std::process::Command::new("losetup").args(["--find", "--show"]).arg(file).output().unwrap();
+        assert!(made.status.success(), "{made:?}");
+        LoopDevice(String::from_utf8(made.stdout).unwrap().trim().to_owned())
+    }
+}
+
+impl Drop for LoopDevice {
+    fn drop(&mut self) {
+        std::process::Command::new("losetup").args(["--detach", &self.0]).status().ok();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_containers_have_claims_as_block_devices() {
+    let Some(machine) = Machine::start("block").await else { return };
+    let file = machine.directory.path().join("disk");
+    std::fs::write(&file, [0; 4096]).unwrap();
+    let (disk, mut stage) = (LoopDevice::of(&file), machine.stage().await);
+    let volume = json!({"metadata": {"name": "disk"}, "spec": {"volumeMode": "Block", "local": {"path": disk.0}}});
+    let volume_json = volume.to_string().into_bytes().into();
+    stage.volumes = vec![xebec_proto::v1::ClaimedVolume { claim: "data".into(), volume_json, ..Default::default() }];
+    let mut container = shell("test -b /dev/data && echo ahoy | dd of=/dev/data conv=fsync");
+    container["volumeDevices"] = json!([{"name": "data", "devicePath": "/dev/data"}]);
+    let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
+    stage.assign(&pod("raw", &json!({"restartPolicy": "Never", "containers": [container], "volumes": volumes}))).await;
+    stage.until("raw", "it has ended", |observed| observed.container("main").exit().is_some()).await;
+    assert!(
+        std::fs::read(&file).unwrap().starts_with(b"ahoy\n"),
+        "{}",
+        logs(&stage, "raw", LogStream::default()).await
+    );
+    stage.remove("raw").await;
+    stage.until_gone("raw").await;
+    machine.end(stage).await;
+}

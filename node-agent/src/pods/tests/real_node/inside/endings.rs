@@ -79,6 +79,13 @@ fn by_themselves() -> Vec<Ending> {
             &[(REASON, json!("OOMKilled"))],
         ),
         ending(
+            "starved-as-a-whole",
+            STARVED,
+            &none,
+            &json!({"resources": {"limits": {"memory": "16Mi"}}}),
+            &[(REASON, json!("OOMKilled"))],
+        ),
+        ending(
             "late",
             "sleep 1000",
             &none,

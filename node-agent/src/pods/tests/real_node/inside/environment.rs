@@ -8,6 +8,7 @@ pub(super) fn rooms() -> Vec<Room> {
         Room::new("variables", &variables(), &spec, VARIABLES),
         Room::new("described", &json!({"env": of_pod()}), &spec, OF_POD),
         from_a_file(),
+        Room::new("sharing", &json!({"env": resources()}), &json!({"resources": sized()["resources"]}), SHARING),
         Room::new("sized", &sized(), &json!({}), SIZED).showing(vec![("/qosClass", json!("Burstable"))]),
         Room::new("unsized", &json!({"env": resources()}), &json!({}), UNSIZED)
             .showing(vec![("/qosClass", json!("BestEffort"))]),
@@ -169,7 +170,15 @@ const SIZED: &[Finding] = &[
     ("grep -v 1 /sys/fs/cgroup/memory.oom.group 2>/dev/null", ""),
 ];
 
-/// Without limits of its own, a container has those of the node.
+/// Without limits of its own, a container has those of its pod.
+const SHARING: &[Finding] = &[
+    ("echo $MILLI $MEBI", "500 64"),
+    ("echo $CPU_REQUEST $MEMORY_REQUEST", "0 0"),
+    ("limit memory.max memory/memory.limit_in_bytes", "67108864"),
+    ("limit cpu.max cpu/cpu.cfs_quota_us | cut -d' ' -f1", "50000"),
+];
+
+/// Where that has none either, it has those of the node.
 const UNSIZED: &[Finding] = &[
     ("[ $CPU -ge 1 ] && echo all", "all"),
     ("[ $MEBI -gt 64 ] && echo all", "all"),
