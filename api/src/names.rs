@@ -56,6 +56,13 @@ pub fn dns_subdomain(text: &str) -> NameResult {
     check(text, 253, well_formed, SUBDOMAIN)
 }
 
+/// A domain in which a resolver searches: as a subdomain, but labels may have `_` and begin with one; `.` is the root.
+pub fn search_domain(text: &str) -> NameResult {
+    let is_label = |label: &str| framed(label.strip_prefix('_').unwrap_or(label), is_lower_alphanumeric, b"-_");
+    let bare = text.strip_suffix('.').filter(|bare| !bare.is_empty()).unwrap_or(text);
+    check(bare, 253, text == "." || bare.split('.').all(is_label), SUBDOMAIN)
+}
+
 /// A DNS-1035 label, at most 63 bytes: begins with a letter.
 pub fn dns_1035_label(text: &str) -> NameResult {
     let letter_first = text.as_bytes().first().is_some_and(u8::is_ascii_lowercase);
@@ -226,6 +233,13 @@ pub fn port_number(number: i64) -> NameResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn domains_to_search_in() {
+        let is_one = |text| search_domain(text).is_ok();
+        assert_eq!([".", "corp.", "_sip._tcp.abc_d.example.com"].map(is_one), [true; 3]);
+        assert_eq!(["", "..", "_", "a_", "Corp"].map(is_one), [false; 5]);
+    }
 
     #[test]
     fn labels_and_subdomains() {

@@ -15,6 +15,13 @@ use crate::up::signals::Signals;
 
 /// How they stand, a line a test.
 const TABLE: &str = "docs/compatibility/conformance.tsv";
+/// The same for Kubernetes' other tests.
+const BEYOND: &str = "docs/compatibility/beyond.tsv";
+/// Of those, the areas that are run.
+const AREAS: &str = r"\[sig-(api-machinery|apps|auth|cli|instrumentation|network|node)\]";
+/// And what is left out of them: what takes long, needs the cluster alone, a feature that is off by default, a cloud, the internet, SSH, or
+/// (DRA) an image that is not made here.
+const OTHERS: &str = r"\[(Slow|Serial|Disruptive|Flaky|Alpha|Beta|DRA)\]|\[Feature:|LoadBalancers|should provide Internet|SSH|Networking Granular";
 /// A quick test of each area, a line each.
 const QUICK: &str = "docs/compatibility/conformance-quick.txt";
 /// So long may the quick ones take with their cluster, or continuous integration keeps people waiting.
@@ -34,7 +41,7 @@ pub(crate) struct Options {
     /// Only a quick test of each area, on a program that is quick to build, as continuous integration does; the table stays as it is
     #[arg(long, conflicts_with_all = ["focus", "skip", "list"])]
     quick: bool,
-    /// Of Kubernetes' other tests those that `--focus` or `--list` names; these have no table
+    /// Kubernetes' other tests: those that need nothing special, or those that `--focus` or `--list` names
     #[arg(long, conflicts_with = "quick")]
     beyond: bool,
     /// How many tests run at a time
@@ -74,15 +81,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     eprintln!("the tests and their cluster took {}", minutes(took));
     match (options.quick, options.beyond) {
         (true, _) => all_passed(&names(&workspace().join(QUICK))?, &outcomes).and_then(|()| in_time(took)),
-        (false, true) => all_passed(&those_that_ran(&outcomes), &outcomes),
-        (false, false) => settle(&outcomes),
+        (false, true) => settle(BEYOND, &outcomes),
+        (false, false) => settle(TABLE, &outcomes),
     }
-}
-
-/// A test that looked at the cluster and left may be for another kind of machine.
-fn those_that_ran(outcomes: &[Outcome]) -> Vec<String> {
-    let ran = outcomes.iter().filter(|outcome| outcome.state != SpecState::Skipped);
-    ran.map(|outcome| outcome.name.clone()).collect()
 }
 
 fn xebec(options: &Options) -> Result<PathBuf> {
@@ -95,11 +96,12 @@ fn wanted(options: &Options) -> Result<TestSelection> {
         Some(list) => names(&list)?.iter().map(|name| conformance::exactly(name)).collect(),
         None => options.focus.clone(),
     };
-    ensure!(
-        !options.beyond || !focus.is_empty(),
-        "--beyond needs --focus or --list: many of the others need other machines"
-    );
-    Ok(TestSelection { focus, skip: options.skip.clone(), beyond: options.beyond, procs: options.procs })
+    let mut wanted = TestSelection { focus, skip: options.skip.clone(), beyond: options.beyond, procs: options.procs };
+    if wanted.beyond && wanted.focus.is_empty() {
+        wanted.focus.push(AREAS.to_owned());
+        wanted.skip.push(OTHERS.to_owned());
+    }
+    Ok(wanted)
 }
 
 /// The tests that a file names.
@@ -140,10 +142,10 @@ fn in_time(took: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Takes the outcomes into the table.
-fn settle(outcomes: &[Outcome]) -> Result<()> {
+/// Takes the outcomes into a table.
+fn settle(file: &str, outcomes: &[Outcome]) -> Result<()> {
     ensure!(!outcomes.is_empty(), "no test has such a name");
-    let path = workspace().join(TABLE);
+    let path = workspace().join(file);
     let mut table = Table::read(&path)?;
     let taken = table.take(outcomes);
     table.write(&path)?;
@@ -152,7 +154,7 @@ fn settle(outcomes: &[Outcome]) -> Result<()> {
     }
     let passed = outcomes.iter().filter(|outcome| outcome.state == SpecState::Passed).count();
     eprintln!(
-        "{passed} of {} passed, {} of them for the first time. In {TABLE}: {} passed, {} failed.",
+        "{passed} of {} passed, {} of them for the first time. In {file}: {} passed, {} failed.",
         outcomes.len(),
         taken.better.len(),
         table.count(SpecState::Passed),

@@ -68,7 +68,7 @@ fn metadata(value: &Value, path: &Path<'_>, found: &mut UnknownFields) -> Result
     Ok(())
 }
 
-/// Fills in every default. A `null` where none may be counts as absent if there is a default.
+/// Fills in every default. A field that is `null` and may not be counts as absent.
 pub(super) fn fill(schema: &Structural, value: &mut Value) {
     match value {
         Value::Object(fields) => fill_fields(schema, fields),
@@ -82,10 +82,9 @@ pub(super) fn fill(schema: &Structural, value: &mut Value) {
 }
 
 fn fill_fields(schema: &Structural, fields: &mut Map<String, Value>) {
+    fields.retain(|name, value| !value.is_null() || schema.field(name).is_none_or(|field| field.nullable));
     for (name, field) in &schema.properties {
-        let Some(default) = &field.default else { continue };
-        let absent = fields.get(name).is_none_or(|value| value.is_null() && !field.nullable);
-        if absent {
+        if let Some(default) = field.default.as_ref().filter(|_| !fields.contains_key(name)) {
             fields.insert(name.clone(), default.clone());
         }
     }

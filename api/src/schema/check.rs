@@ -35,6 +35,8 @@ pub(crate) fn check_at(
 pub(crate) enum Path<'a> {
     Root,
     Key(&'a Path<'a>, &'a str),
+    /// In a map, whose keys are no fields.
+    Entry(&'a Path<'a>, &'a str),
     Index(&'a Path<'a>, usize),
 }
 
@@ -43,6 +45,7 @@ impl Path<'_> {
         match self {
             Self::Root => FieldPath::default(),
             Self::Key(parent, key) => parent.field_path().child(key),
+            Self::Entry(parent, key) => parent.field_path().key(key),
             Self::Index(parent, index) => parent.field_path().index(*index),
         }
     }
@@ -50,7 +53,9 @@ impl Path<'_> {
     pub(crate) fn pointer(&self) -> String {
         match self {
             Self::Root => String::new(),
-            Self::Key(parent, key) => format!("{}/{}", parent.pointer(), key.replace('~', "~0").replace('/', "~1")),
+            Self::Key(parent, key) | Self::Entry(parent, key) => {
+                format!("{}/{}", parent.pointer(), key.replace('~', "~0").replace('/', "~1"))
+            }
             Self::Index(parent, index) => format!("{}/{index}", parent.pointer()),
         }
     }

@@ -107,8 +107,7 @@ fn dns(spec: &PodSpec, path: &FieldPath, errors: &mut FieldErrors) {
     let searches = spec.dns_config.as_ref().and_then(|c| c.searches.as_deref()).unwrap_or_default();
     errors.require(searches.len() <= 32, || FieldError::too_many(&path.child("searches"), searches.len(), 32));
     for (index, search) in searches.iter().enumerate() {
-        let bare = search.strip_suffix('.').unwrap_or(search);
-        named(errors, &path.child("searches").index(index), bare, names::dns_subdomain);
+        named(errors, &path.child("searches").index(index), search, names::search_domain);
     }
 }
 

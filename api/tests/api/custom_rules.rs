@@ -334,3 +334,23 @@ fn a_number_or_a_text_is_either_whatever_its_type_says() {
     assert_eq!(created(kind, json!({"size": 1024})), NONE);
     assert!(created(kind, json!({"size": true})).contains("spec.size"));
 }
+
+/// Charts write `null` for each value that nobody has given.
+#[test]
+fn a_field_that_may_not_be_null_is_absent_then() {
+    let kind = kind(
+        "{type: object, properties: {list: {type: array, items: {type: string}}, size: {type: integer, default: 1},
+          note: {type: string, nullable: true}, map: {type: object, additionalProperties: {type: string}}}}",
+    );
+    let mut cart = cart(&json!({"list": null, "size": null, "note": null, "map": {"a": null, "b": "c"}}));
+    kind.apply_defaults(&mut cart);
+    assert_eq!(cart["spec"], json!({"size": 1, "note": null, "map": {"b": "c"}}));
+}
+
+#[test]
+fn a_value_of_a_map_is_named_by_its_key() {
+    let kind = kind(
+        "{type: object, maxProperties: 9, additionalProperties: {type: integer, x-kubernetes-validations: [{rule: self > 0}]}}",
+    );
+    assert!(created(kind, json!({"apples": 0})).starts_with("spec[apples]: "));
+}

@@ -22,7 +22,7 @@
 //! * A controller is level-driven: it looks at the world, not at what changed.
 //!
 //! # Absent on purpose
-//! No clock, randomness or IO; no expectations, caches or other memory: all state is in the cluster.
+//! No clock, randomness or IO; no expectations: all state that decisions need is in the cluster.
 
 mod account_secret;
 pub mod action;

@@ -159,11 +159,17 @@ impl Stage {
         let picture = |object: &Value| {
             let owners = object["metadata"]["ownerReferences"].as_array().cloned().unwrap_or_default();
             let owners: Vec<&Value> = owners.iter().map(|owner| &owner["name"]).collect();
-            let status = if object["kind"] == "Pod" { String::new() } else { object["status"].to_string() };
+            // A leader who has seen a pod go gives the next another name.
+            let (name, status) = match object["kind"] == "Pod" {
+                true => (self.place(object), String::new()),
+                false => (object["metadata"]["name"].to_string(), object["status"].to_string()),
+            };
             let (meta, image) = (&object["metadata"], &object["spec"]["containers"][0]["image"]);
-            format!("{} {} {image} {} {owners:?} {status}", meta["name"], meta["labels"], object["revision"])
+            format!("{name} {} {image} {} {owners:?} {status}", meta["labels"], object["revision"])
         };
-        objects.map(picture).collect()
+        let mut pictures: Vec<String> = objects.map(picture).collect();
+        pictures.sort();
+        pictures
     }
 
     /// Everything asked for is there, works, and is of the newest template.

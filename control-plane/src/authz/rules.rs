@@ -138,6 +138,9 @@ fn has(words: Option<&Vec<String>>, word: &str) -> bool {
 }
 
 fn resource_matches(rule: &PolicyRule, resource: &str, subresource: &str) -> bool {
+    // Reviews may name both in one, as rules do; the Prometheus Operator's do.
+    let both = resource.split_once('/').filter(|_| subresource.is_empty());
+    let (resource, subresource) = both.unwrap_or((resource, subresource));
     rule.resources.iter().flatten().any(|pattern| match pattern.split_once('/') {
         _ if pattern == "*" => true,
         Some((of, sub)) => (of == "*" || of == resource) && sub == subresource && !subresource.is_empty(),

@@ -122,3 +122,11 @@ fn paths_match_whole_or_by_their_beginning() {
     check("joe get /apis", false);
     check("joe post /api", false);
 }
+
+#[test]
+fn a_review_may_name_a_subresource_with_its_resource() {
+    let is_allowed = |resource: &str| {
+        ask("auto patch apps/- shop till", |question| grants().allow(&Attributes { resource, ..*question }))
+    };
+    assert_eq!(["deployments/scale", "deployments/status", "deployments"].map(is_allowed), [true, false, false]);
+}

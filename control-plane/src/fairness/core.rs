@@ -225,8 +225,8 @@ impl Core {
         Some((ticket, Grant { level: name.to_owned(), queue, flow, seats }))
     }
 
-    /// Seats in use and requests waiting, by level.
-    pub(super) fn loads(&self) -> impl Iterator<Item = (&str, u32, usize)> {
-        self.levels.iter().map(|(name, level)| (name.as_str(), level.in_use, level.queues.waiting()))
+    /// Seats that are its own, seats in use and requests waiting, by level.
+    pub(super) fn loads(&self) -> impl Iterator<Item = (&str, [u32; 2], usize)> {
+        self.levels.iter().map(|(name, level)| (name.as_str(), [level.nominal, level.in_use], level.queues.waiting()))
     }
 }

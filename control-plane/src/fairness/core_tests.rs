@@ -148,6 +148,6 @@ proptest! {
         while let Some(grant) = running.pop() {
             running.extend(core.finish(&grant, 10).into_iter().map(|(_, grant)| grant));
         }
-        prop_assert!(core.loads().all(|(_, in_use, waiting)| in_use == 0 && waiting == 0));
+        prop_assert!(core.loads().all(|(_, [_, in_use], waiting)| in_use == 0 && waiting == 0));
     }
 }

@@ -29,6 +29,7 @@ struct Level {
 pub(super) struct FairnessMetrics {
     dispatched: Family<Flow, Counter>,
     refused: Family<Refusal, Counter>,
+    nominal: Family<Level, Gauge>,
     seats: Family<Level, Gauge>,
     waiting: Family<Level, Gauge>,
 }
@@ -39,6 +40,11 @@ impl FairnessMetrics {
         let dispatched = self.dispatched.clone();
         registry.register(format!("{prefix}_dispatched_requests"), "Requests that were let through", dispatched);
         registry.register(format!("{prefix}_rejected_requests"), "Requests that were refused", self.refused.clone());
+        registry.register(
+            format!("{prefix}_nominal_limit_seats"),
+            "Seats that are a level's own",
+            self.nominal.clone(),
+        );
         registry.register(format!("{prefix}_current_executing_seats"), "Seats in use", self.seats.clone());
         registry.register(format!("{prefix}_current_inqueue_requests"), "Requests that wait", self.waiting.clone());
     }
@@ -53,8 +59,9 @@ impl FairnessMetrics {
         self.refused.get_or_create(&labels).inc();
     }
 
-    pub(super) fn load(&self, level: &str, seats: u32, waiting: usize) {
+    pub(super) fn load(&self, level: &str, [nominal, seats]: [u32; 2], waiting: usize) {
         let labels = Level { priority_level: level.to_owned() };
+        self.nominal.get_or_create(&labels).set(i64::from(nominal));
         self.seats.get_or_create(&labels).set(i64::from(seats));
         self.waiting.get_or_create(&labels).set(i64::try_from(waiting).unwrap_or(i64::MAX));
     }

@@ -127,16 +127,15 @@ impl Authority {
         Ok(format!("{}{}", signed.pem(), self.pem))
     }
 
-    /// Signs what a CertificateSigningRequest asks for. The chain as PEM: leaf first, this authority last.
+    /// Signs what a CertificateSigningRequest asks for. The certificate alone, as PEM: clients expect no root after it.
     pub fn sign_request(&self, request: &Signable) -> Result<String, PkiError> {
         let (params, key) = request.parts();
         let params = ending_by(params.clone(), self.ends);
         let signed = params.signed_by(key, &self.issuer).map_err(PkiError::certificate("certificate"))?;
-        let leaf = match request.subject.organizations.len() {
-            ..=1 => signed.pem(),
-            _ => super::subject::replace(signed.der(), &request.subject, self.issuer.key())?,
-        };
-        Ok(format!("{leaf}{}", self.pem))
+        match request.subject.organizations.len() {
+            ..=1 => Ok(signed.pem()),
+            _ => super::subject::replace(signed.der(), &request.subject, self.issuer.key()),
+        }
     }
 
     /// Makes a key and signs a leaf for it.

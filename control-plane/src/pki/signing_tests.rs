@@ -78,6 +78,7 @@ fn no_group_is_dropped_in_silence() {
     let chain =
         authority.sign_request(&sign(Signer::Client, &request("jane", &["dev", "ops"], &[]), &CLIENT, None).unwrap());
     let chain = tls::certificates(chain.unwrap().as_bytes()).unwrap();
+    assert_eq!(chain.len(), 1);
     let certificate = ClientCertificate::read(&chain[0]).unwrap();
     assert_eq!(
         (certificate.user.name.as_str(), &certificate.user.groups[..2]),

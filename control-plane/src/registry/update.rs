@@ -40,9 +40,12 @@ impl Registry {
         }
         options.check_manager("UpdateOptions")?;
         self.authorize(cx, "update", target)?;
-        let versioned = target.subresource.is_none().then(|| decode::check_version(target, &body));
-        versioned.transpose()?;
-        self.edit(cx, target, options, &|_| Ok(body.clone())).await
+        // Only of an object that is there: who means one that is not hears that first.
+        let replace = |_: &Value| {
+            target.subresource.is_none().then(|| decode::check_version(target, &body)).transpose()?;
+            Ok(body.clone())
+        };
+        self.edit(cx, target, options, &replace).await
     }
 
     /// Changes the target to what `edit` makes of it: the object, or its scale where the target is the scale.

@@ -44,12 +44,20 @@ const SERVE: &str = "trap 'exit 0' TERM; httpd -f -p 80 -h /usr/share/nginx/html
 /// As whom the image runs that is for that.
 const NOT_ROOT: (&str, &str) = ("nonroot", "1234");
 /// What tests call by name; busybox's own applets of these names do less.
-const TOOLS: [&str; 9] = ["bash", "curl", "dig", "getent", "iperf", "ipcs", "nc", "perl", "ss"];
+const TOOLS: [&str; 10] = ["bash", "curl", "dig", "getent", "iperf", "ipcs", "nc", "perl", "printenv", "ss"];
 /// Busybox's shell would start its applets in their place, wherever they lie.
 const SHELL: (&str, &str) = ("bin/sh", "../usr/bin/bash");
 /// In `busybox`, `/bin/sh` is its own. Upstream's also hands on variables like `data-1`, which Debian's older one does not: who only says
 /// `sh` gets one that does, since images look in `usr/bin` first.
 const PLAIN_SHELL: (&str, &str) = ("usr/bin/sh", "bash");
+
+/// Debian's busybox ends with a segmentation fault when its `wget` is given `-T SECONDS`.
+const WGET: &str = r#"#!/bin/sh
+seconds=0; rest=()
+while [ $# -gt 0 ]; do case $1 in -T) seconds=$2; shift;; *) rest+=("$1");; esac; shift; done
+[ $seconds = 0 ] && exec /bin/wget "${rest[@]}"
+exec timeout $seconds /bin/wget "${rest[@]}"
+"#;
 
 const USERS: &str = "root:x:0:0:root:/root:/bin/sh\nuser-defined-in-image:x:1000:1000::/:/bin/sh\n";
 const GROUPS: &str = "root:x:0:\nuser-defined-in-image:x:1000:\ngroup-defined-in-image:x:50000:user-defined-in-image\n";
@@ -125,11 +133,12 @@ fn tools(programs: &Programs) -> Result<Blob> {
         layer.file(path, text.as_bytes(), 0o644)?;
     }
     applets(&mut layer, &[&TOOLS[..], &["sh"]].concat())?;
-    layer.link(SHELL.0, SHELL.1)?;
+    [SHELL.0, "bin/bash"].iter().try_for_each(|link| layer.link(link, SHELL.1))?;
     TOOLS.iter().try_for_each(|tool| layer.program(&format!("usr/bin/{tool}"), &installed(tool)?))?;
     for (path, name) in [("agnhost", "agnhost"), ("sample-apiserver", "sample-apiserver")] {
         layer.file(path, &read(&programs.path(name))?, 0o755)?;
     }
+    layer.file("usr/bin/wget", WGET.as_bytes(), 0o755)?;
     layer.link("agnhost-2", "agnhost")?;
     let (certificate, key) = certificate(programs)?;
     layer.file("localhost.crt", &certificate, 0o644)?;

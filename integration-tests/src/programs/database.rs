@@ -61,5 +61,5 @@ fn is_kept(stage: &Stage, host: &str) -> Result<()> {
 
 fn ask(stage: &Stage, host: &str, what: &str, question: &str) -> Result<String> {
     let address = format!("http://{host}:2379/v3/kv/{what}");
-    stage.says(&format!("exec clerk -n bank -- wget -qO- -T 5 --post-data={question} {address}"))
+    stage.says(&format!("exec clerk -n bank -- timeout 5 wget -qO- --post-data={question} {address}"))
 }

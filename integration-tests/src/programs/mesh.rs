@@ -37,7 +37,7 @@ fn play(stage: &Stage, built: &Built) -> Result<()> {
     let ship = stage.kubectl.get(&["pod", "ship", "-n", "coast"])?;
     ensure!(proxy(&ship).is_none(), "a pod that has opted out has a proxy: {}", ship["spec"]);
     wait::until("the lighthouse to be seen from the ship", HEARD, || {
-        let seen = stage.says("exec ship -n coast -- wget -qO- -T 5 http://lighthouse/hostname")?;
+        let seen = stage.says("exec ship -n coast -- timeout 5 wget -qO- http://lighthouse/hostname")?;
         ensure!(seen.starts_with("lighthouse-"), "the answer is {seen:?}");
         Ok(())
     })?;

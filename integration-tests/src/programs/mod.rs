@@ -25,6 +25,7 @@ mod secrets_store;
 mod shop;
 mod stage;
 mod traefik;
+mod watcher;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -52,7 +53,7 @@ struct Recipe {
 const KUBERNETES: &str = "k8s.io/kubernetes";
 const AGNHOST: (&str, &str) = ("test/images/agnhost", "registry.k8s.io/e2e-test-images/agnhost");
 
-static RECIPES: [Recipe; 12] = [
+static RECIPES: [Recipe; 13] = [
     metrics_server::RECIPE,
     cert_manager::RECIPE,
     kube_state_metrics::RECIPE,
@@ -65,6 +66,7 @@ static RECIPES: [Recipe; 12] = [
     database::RECIPE,
     shop::RECIPE,
     mesh::RECIPE,
+    watcher::RECIPE,
 ];
 
 /// By which they are asked for.

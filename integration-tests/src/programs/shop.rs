@@ -47,7 +47,8 @@ fn play(stage: &Stage, built: &Built) -> Result<()> {
     wait::until("a visitor to come in by the door", HEARD, || {
         let door = stage.kubectl.get(&["service", "door", "-n", "market"])?;
         let address = door["status"]["loadBalancer"]["ingress"][0]["ip"].as_str().context("the door has no address")?;
-        let seen = stage.says(&format!("exec visitor -n market -- wget -qO- -T 5 http://{address}:8088/hostname"))?;
+        let seen =
+            stage.says(&format!("exec visitor -n market -- timeout 5 wget -qO- http://{address}:8088/hostname"))?;
         ensure!(seen.starts_with("front-"), "the answer is {seen:?}");
         Ok(())
     })
@@ -112,7 +113,7 @@ fn door() -> Value {
 
 /// It does not come before the shop is open.
 fn visitor() -> Value {
-    let look = "until wget -qO- -T 2 http://front:8080/healthz; do sleep 0.5; done";
+    let look = "until timeout 2 wget -qO- http://front:8080/healthz; do sleep 0.5; done";
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "visitor", "namespace": "market"},
         "spec": {"terminationGracePeriodSeconds": 1, "initContainers": [busybox("look", &["sh", "-c", look])],
             "containers": [busybox("visitor", &["sleep", "3600"])]}})

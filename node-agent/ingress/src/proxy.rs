@@ -256,7 +256,7 @@ impl Shared {
     /// The backend with the addresses that it has now, where only DNS knows them.
     async fn resolve(&self, backend: &Arc<Backend>) -> Arc<Backend> {
         let Some((host, port)) = &backend.outside else { return backend.clone() };
-        let endpoints = self.resolver.resolve(host, *port).await;
+        let endpoints = Box::pin(self.resolver.resolve(host, *port)).await;
         Arc::new(Backend { endpoints, ..(**backend).clone() })
     }
 

@@ -36,7 +36,7 @@ pub(super) fn resolve(wish: &UserWish, layers: &[PathBuf]) -> Result<User, Runti
     let more = if wish.only_additional { Vec::new() } else { groups_of(named.0, user, layers) };
     // A process that takes another group keeps the first among these, and with it what files forbid to that group.
     let mut additional = vec![gid];
-    for group in wish.additional.iter().chain(&more) {
+    for group in more.iter().chain(&wish.additional) {
         if !additional.contains(group) {
             additional.push(*group);
         }
@@ -165,7 +165,7 @@ mod tests {
             assert_eq!(resolve(&wish, &[layer.path().to_owned()]).unwrap().additional, expect, "{wish:?}");
         };
         let named = UserWish { of_image: "web".into(), additional: vec![7], ..UserWish::default() };
-        check(named.clone(), &[102, 7, 50]);
+        check(named.clone(), &[102, 50, 7]);
         check(UserWish { uid: Some(101), gid: Some(102), ..UserWish::default() }, &[102, 50]);
         check(UserWish { only_additional: true, ..named }, &[102, 7]);
     }

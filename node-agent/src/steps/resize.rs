@@ -10,8 +10,8 @@ use crate::containerd::RuntimeError;
 /// Why limits cannot be set now.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    /// The kernel would end the container, or refuse.
-    #[error("the container uses {used} bytes of memory, more than its new limit of {limit}")]
+    /// The kernel would end the container, or refuse. In a kubelet's words.
+    #[error("attempting to set memory limit ({limit}) below current usage ({used})")]
     InUse { used: u64, limit: i64 },
     #[error(transparent)]
     Runtime(#[from] RuntimeError),

@@ -46,7 +46,8 @@ impl Runner<'_> {
             Json::Object(fields) => {
                 for (name, value, field) in fields.iter().filter_map(|(n, v)| Some((n, v, schema.field(n)?))) {
                     let old = old.and_then(|old| old.get(name));
-                    self.level(field, (value, old), &Path::Key(path, name), Root::Part);
+                    let step = if schema.properties.contains_key(name) { Path::Key } else { Path::Entry };
+                    self.level(field, (value, old), &step(path, name), Root::Part);
                 }
             }
             Json::Array(items) => {

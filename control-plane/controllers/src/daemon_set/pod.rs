@@ -42,7 +42,7 @@ pub(super) fn failures_before(pod: Replica<'_>) -> u32 {
 
 fn create(set: &Set<'_>, node: DaemonNode<'_>, names: &mut BTreeSet<String>) -> Option<Action> {
     let (owner, uid) = (&set.entry.reference, &set.entry.meta().uid);
-    let is_taken = |name: &str| names.contains(name) || set.world.get(&owner.sibling(Resource::PODS, name)).is_some();
+    let is_taken = |name: &str| names.contains(name) || set.world.knows_pod(owner, name);
     let hash = set.revisions.latest()?.hash();
     // Who keeps logs by name does not mix the pod with one that it replaces.
     let purpose = format!("{}/{hash}/{}", node.name, failures(set, node));

@@ -96,7 +96,8 @@ fn own(set: &Set<'_>, claim: &Entry, pod: &Replica<'_>, owner: Option<&Entry>) -
     let ours = [set.entry.meta().uid.as_str(), pod.entry.meta().uid.as_str()];
     let (own, others): (Vec<&OwnerRef>, Vec<&OwnerRef>) =
         claim.meta().owner_references.iter().partition(|owner| ours.contains(&owner.uid.as_str()));
-    let is_right = own.iter().map(|owner| &owner.uid).eq(owner.map(|owner| &owner.meta().uid));
+    let is_right =
+        own.iter().map(|owner| (&owner.uid, owner.controller)).eq(owner.map(|owner| (&owner.meta().uid, true)));
     if is_right || claim.is_deleting() || others.iter().any(|other| other.controller) {
         return None;
     }

@@ -107,7 +107,7 @@ fn scale(world: &World, set: &Set<'_>, adopted: &BTreeSet<&ObjectRef>) -> Vec<Ac
 
 fn create(world: &World, set: &Set<'_>, count: usize) -> Vec<Action> {
     let owner = &set.entry.reference;
-    let taken = |name: &str| world.get(&owner.sibling(Resource::PODS, name)).is_some();
+    let taken = |name: &str| world.knows_pod(owner, name);
     let existing = set.pods.iter().map(|pod| &*pod.entry.reference.name);
     let meta = set.entry.meta();
     let names = ChildNames::after(&owner.name, &meta.uid, existing).of_generation(meta.generation);

@@ -9,6 +9,7 @@ mod ended;
 mod entry;
 mod facts;
 mod gateway;
+mod gone;
 mod index;
 mod ingress;
 mod labels;
@@ -36,6 +37,7 @@ pub(crate) use daemons::{DaemonNode, DaemonNodes, NodeGroup};
 pub use entry::Entry;
 pub use facts::{Facts, Scaled};
 pub use gateway::{GatewayFacts, RouteFacts};
+use gone::GonePods;
 use index::Index;
 pub use ingress::IngressFacts;
 pub use metrics::{MetricAnswer, MetricQuery, MetricValue, read_metrics};
@@ -123,6 +125,7 @@ pub struct World {
     objects: BTreeMap<ObjectRef, Arc<Entry>>,
     index: Index,
     daemons: Daemons,
+    gone: GonePods,
     revision: u64,
     heard: BTreeMap<Arc<str>, Duration>,
     failures: BTreeMap<Key, Failure>,
@@ -140,6 +143,7 @@ impl World {
             objects: BTreeMap::new(),
             index: Index::default(),
             daemons: Daemons::default(),
+            gone: GonePods::default(),
             revision: 0,
             heard: BTreeMap::new(),
             failures: BTreeMap::new(),
@@ -163,6 +167,8 @@ impl World {
             let entry = Arc::new(Entry { reference, object, revision: change.revision, facts });
             self.index.insert(&entry);
             self.objects.insert(change.object.clone(), entry);
+        } else if change.object.resource == Resource::PODS {
+            self.gone.note(&change.object);
         }
         self.note_definition(&change.object);
         self.revision = self.revision.max(change.revision);
@@ -281,6 +287,12 @@ impl World {
     /// An object by name.
     pub fn get(&self, object: &ObjectRef) -> Option<&Entry> {
         self.objects.get(object).map(|entry| &**entry)
+    }
+
+    /// Whether a pod beside this object has the name, or had it lately.
+    pub(crate) fn knows_pod(&self, beside: &ObjectRef, name: &str) -> bool {
+        let pod = beside.sibling(Resource::PODS, name);
+        self.objects.contains_key(&pod) || self.gone.contains(&pod)
     }
 
     /// An object by uid.

@@ -123,3 +123,15 @@ fn finished_and_leaving_pods_are_replaced() {
     "#]],
     );
 }
+
+#[test]
+fn a_pod_that_is_gone_before_anybody_looks_is_replaced_under_another_name() {
+    let mut cluster = Cluster::of([replica_set("web", "web", 1)]);
+    let mut names = std::collections::BTreeSet::new();
+    for _ in 0..3 {
+        cluster.settle();
+        let pod = reference(cluster.all(Resource::PODS)[0]);
+        cluster.remove(&pod);
+        assert!(names.insert(pod));
+    }
+}

@@ -358,3 +358,17 @@ fn the_next_pod_comes_when_the_last_has_been_ready_for_long_enough() {
     cluster.now = 30;
     assert!(cluster.would(Controller::StatefulSet, &db()).starts_with("create pods/default/db-1 "));
 }
+
+#[test]
+fn a_set_controls_the_claims_that_go_with_it() {
+    let policy = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
+    let mut merely_owned = with(claim("db-0"), owned_by("StatefulSet", "db", "uid-of-db"));
+    merely_owned["metadata"]["ownerReferences"][0]["controller"] = json!(false);
+    let set = with(database(1, "db:1", with_claims()), policy);
+    let would = Cluster::of([set, revision(1, "db:1"), member(0, 1, json!({})), merely_owned])
+        .would(Controller::StatefulSet, &db());
+    assert!(
+        would.starts_with("patch persistentvolumeclaims/default/data-db-0@") && would.contains(r#""controller":true"#),
+        "{would}"
+    );
+}

@@ -114,11 +114,11 @@ impl Authentication<'_> {
     pub(super) async fn admit(&self, route: &Route) -> Result<AuthHeaders, Refusal> {
         let mut auth_headers = AuthHeaders::default();
         if route.options.login.is_wanted {
-            self.log_in(route).await?;
+            Box::pin(self.log_in(route)).await?;
             auth_headers.for_pod.push((AUTHORIZATION, None));
         }
         let Some(url) = route.options.external_auth.url(self.requested()) else { return Ok(auth_headers) };
-        let answer = self.ask(&url, &route.options).await?;
+        let answer = Box::pin(self.ask(&url, &route.options)).await?;
         self.decide(&answer, &route.options, auth_headers)
     }
 

@@ -112,7 +112,8 @@ impl Forwarder<'_> {
         }
         let (protocol, timeout) = (self.backend.protocol, self.route.options.connect_timeout);
         let host = self.backend.outside.as_ref().map(|(host, _)| host.as_str());
-        let connected = self.connector.connect(peer.address, protocol, host, timeout).await;
+        // Few requests need the room of a handshake.
+        let connected = Box::pin(self.connector.connect(peer.address, protocol, host, timeout)).await;
         connected.map(|sender| (sender, false)).map_err(|error| {
             tracing::debug!(pod = %peer.address, %error, cause = ?error.source(), "no connection to a pod");
             peer.shun();

@@ -117,7 +117,7 @@ fn create_indexed(run: &Run<'_>, tally: &Tally<'_>, count: usize) -> Outcome {
 
 /// The next names after those of the others.
 fn names<'a>(run: &Run<'_>, base: &str, others: impl Iterator<Item = &'a str>, count: usize) -> BTreeSet<String> {
-    let taken = |name: &str| run.world.get(&run.entry.reference.sibling(Resource::PODS, name)).is_some();
+    let taken = |name: &str| run.world.knows_pod(&run.entry.reference, name);
     ChildNames::after(base, &run.entry.meta().uid, others).take(count, &taken)
 }
 
