@@ -127,7 +127,7 @@ fn a_rule_holds_at_every_level() {
     assert_eq!(
         created(kind, bad),
         "[spec.at: Invalid value: \"string\": failed rule: self.getFullYear() > 2000, \
-         spec.limits.a: Invalid value: \"string\": failed rule: type(self) == int ? self > 0 : isQuantity(self), \
+         spec.limits[a]: Invalid value: \"string\": failed rule: type(self) == int ? self > 0 : isQuantity(self), \
          spec.names[1]: Invalid value: \"string\": failed rule: self.startsWith(\"a\"), \
          spec.replicas: Invalid value: \"integer\": failed rule: self < 10]"
     );
@@ -187,7 +187,7 @@ fn a_transition_rule_compares_with_what_was() {
         "[spec.color: Invalid value: \"string\": is immutable, \
          spec.parts[0].count: Invalid value: \"integer\": may not shrink, \
          spec.size: Invalid value: \"integer\": may only grow, \
-         spec.tags.x: Invalid value: \"string\": failed rule: self == oldSelf]"
+         spec.tags[x]: Invalid value: \"string\": failed rule: self == oldSelf]"
     );
     assert_eq!(updated(kind, json!({}), json!({"color": "red", "size": 1})), NONE);
 }
@@ -345,12 +345,4 @@ fn a_field_that_may_not_be_null_is_absent_then() {
     let mut cart = cart(&json!({"list": null, "size": null, "note": null, "map": {"a": null, "b": "c"}}));
     kind.apply_defaults(&mut cart);
     assert_eq!(cart["spec"], json!({"size": 1, "note": null, "map": {"b": "c"}}));
-}
-
-#[test]
-fn a_value_of_a_map_is_named_by_its_key() {
-    let kind = kind(
-        "{type: object, maxProperties: 9, additionalProperties: {type: integer, x-kubernetes-validations: [{rule: self > 0}]}}",
-    );
-    assert!(created(kind, json!({"apples": 0})).starts_with("spec[apples]: "));
 }

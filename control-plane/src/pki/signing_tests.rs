@@ -84,7 +84,7 @@ fn no_group_is_dropped_in_silence() {
         (certificate.user.name.as_str(), &certificate.user.groups[..2]),
         ("jane", &["dev".to_owned(), "ops".to_owned()][..])
     );
-    let roots = Arc::new(tls::roots(&chain[1..]).unwrap());
+    let roots = Arc::new(tls::roots(&tls::certificates(authority.pem().as_bytes()).unwrap()).unwrap());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, tls::provider()).build().unwrap();
     verifier.verify_client_cert(&chain[0], &[], UnixTime::now()).unwrap();
 }

@@ -59,8 +59,12 @@ impl Built {
         Ok(Built { version, source, folder, commands, pins })
     }
 
-    /// What was published with another module that it is built of.
+    /// What was published with another module that it is built of, or with any `MODULE@VERSION`.
     pub(super) fn source_of(&self, module: &str) -> Result<PathBuf> {
+        if module.contains('@') {
+            // Outside of all pins, which it would be added to.
+            run(&text(&self.pins.go), &["-C", "/", "mod", "download", module])?;
+        }
         self.pins.module("{{.Dir}}", module).map(PathBuf::from)
     }
 

@@ -9,12 +9,12 @@ use super::build::Built;
 use super::stage::Stage;
 use super::{KUBERNETES, text};
 
-/// A program, a module that it is built of, and a folder there.
+/// A program, a module that it is built of or one with its version, and a folder there.
 type DefinitionSource = (&'static str, &'static str, &'static str);
 
 /// Those of the Gateway API come in three releases.
 const GATEWAYS: &str = "sigs.k8s.io/gateway-api";
-static PLACES: [DefinitionSource; 8] = [
+static PLACES: [DefinitionSource; 10] = [
     ("cert-manager", GATEWAYS, "config/crd/experimental"),
     ("coredns", "sigs.k8s.io/mcs-api", "config/crd"),
     ("csi", GATEWAYS, "config/crd/experimental"),
@@ -28,6 +28,9 @@ static PLACES: [DefinitionSource; 8] = [
     ("shop", KUBERNETES, "cluster/addons/calico-policy-controller"),
     ("traefik", GATEWAYS, "config/crd/experimental"),
     ("traefik", "knative.dev/networking", "config"),
+    // Of these nothing is built. Their rules are dear, or lie in lists within lists.
+    ("watcher", "github.com/external-secrets/external-secrets@v1.3.2", "config/crds/bases"),
+    ("watcher", "sigs.k8s.io/karpenter@v1.8.0", "pkg/apis/crds"),
 ];
 
 /// Shows masters all that are in the modules of this program; they keep none. The error names each file that they refuse, and why.

@@ -28,7 +28,7 @@ metrics-server needs `--kubelet-insecure-tls`, [as with kubelets](monitoring.md#
 
 - the storage drivers csi-driver-host-path, csi-driver-nfs and csi-driver-smb: Go's module proxy refused their modules. The Secrets Store
   driver is tried, and the sidecars of the others with a driver of our own;
-- Argo CD: Flux is tried in its place;
+- Argo CD: Flux is tried in its place, and a program of our own that watches everything;
 - the operators of databases such as PostgreSQL, and the proxies of Istio and Linkerd, whose images need more than Go to be built. An
   operator of our own and an injector stand for them.
 ";
