@@ -76,8 +76,7 @@ async fn start(
     let Recovered { wal, snapshots, backend, held, newest, lock } = recovered;
     let (snapshots, clock) = (Arc::new(snapshots), LeaderClock::new(config.world.clock.clone()));
     let applied_state = Arc::new(AppliedState::new(newest, config.observer.clone(), clock, config.tuning.watch_bytes));
-    let peers = Peers::new(config.world.network.clone(), &config.cluster_id, config.node_id);
-    let peers = Arc::new(peers.with_timing(config.tuning.timing));
+    let peers = Arc::new(peers_of(&config));
     let elections = Arc::new(Elections::new(config.tuning.timing));
     let engine = Engine {
         node_id: config.node_id,
@@ -209,4 +208,8 @@ async fn serve_callers(callers: Incoming, core: Arc<Core>, stopped: watch::Recei
     if let Err(error) = listen(callers, service, stopped).await {
         tracing::error!(%error, "the peer port is closed");
     }
+}
+
+fn peers_of(config: &StoreConfig) -> Peers {
+    Peers::new(config.world.network.clone(), &config.cluster_id, config.node_id).with_timing(config.tuning.timing)
 }

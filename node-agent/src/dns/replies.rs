@@ -10,12 +10,15 @@ const ID: usize = 2;
 /// Bytes of requests and replies together. Beyond them all begins anew.
 const MOST: usize = 2 << 20;
 
+/// A message without its number.
+type Words = Box<[u8]>;
+
 /// Those of one state of the names, by their requests without the number.
 #[derive(Default)]
 pub(super) struct Replies {
     /// How often the names had changed.
     changes: u64,
-    known: HashMap<Box<[u8]>, (RecordType, Box<[u8]>)>,
+    known: HashMap<Words, (RecordType, Words)>,
     bytes: usize,
 }
 

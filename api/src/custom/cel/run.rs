@@ -46,8 +46,7 @@ impl Runner<'_> {
             Json::Object(fields) => {
                 for (name, value, field) in fields.iter().filter_map(|(n, v)| Some((n, v, schema.field(n)?))) {
                     let old = old.and_then(|old| old.get(name));
-                    let step = if schema.properties.contains_key(name) { Path::Key } else { Path::Entry };
-                    self.level(field, (value, old), &step(path, name), Root::Part);
+                    self.level(field, (value, old), &below(schema, path, name), Root::Part);
                 }
             }
             Json::Array(items) => {
@@ -128,6 +127,11 @@ impl Runner<'_> {
         made.or_else(|| rule.message.clone())
             .unwrap_or_else(|| format!("failed rule: {}", rule.expression.text().trim()))
     }
+}
+
+/// A field of an object, or an entry of a map.
+fn below<'a>(schema: &Structural, path: &'a Path<'a>, name: &'a str) -> Path<'a> {
+    if schema.properties.contains_key(name) { Path::Key(path, name) } else { Path::Entry(path, name) }
 }
 
 fn at(path: &Path<'_>, field: Option<&str>) -> FieldPath {
