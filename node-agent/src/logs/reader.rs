@@ -90,9 +90,9 @@ impl LogReader {
         Ok(batch)
     }
 
-    /// Waits until there may be more; false if nothing more will come.
+    /// Waits until there may be more than when it last returned; false if nothing more will come.
     pub async fn more(&self, feed: &mut watch::Receiver<Feed>) -> bool {
-        if !self.options.follow || self.is_full() || feed.borrow_and_update().ended {
+        if !self.options.follow || self.is_full() || feed.borrow().ended {
             return false;
         }
         feed.changed().await.is_ok()
@@ -218,6 +218,18 @@ mod tests {
         assert_eq!(read(&path, LogOptions { limit: Some(10), tail: Some(2), ..options() }), "line 5\nlin");
         let stamped = read(&path, LogOptions { timestamps: true, tail: Some(1), ..options() });
         assert_eq!(stamped, "1970-01-01T00:00:06.000000000Z line 6\n");
+    }
+
+    #[tokio::test]
+    async fn a_line_that_comes_between_reading_and_waiting_is_not_waited_for() {
+        let directory = tempfile::tempdir().unwrap();
+        let follow = LogOptions { follow: true, ..LogOptions::default() };
+        let reader = LogReader::open(&directory.path().join("0.log"), follow).unwrap();
+        let (writer, mut feed) = watch::channel(Feed::default());
+        writer.send_modify(|feed| feed.written += 1);
+        let patience = std::time::Duration::from_millis(10);
+        assert_eq!(tokio::time::timeout(patience, reader.more(&mut feed)).await, Ok(true));
+        assert!(tokio::time::timeout(patience, reader.more(&mut feed)).await.is_err(), "nothing has come since");
     }
 
     #[test]

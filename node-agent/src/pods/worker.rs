@@ -118,8 +118,10 @@ impl Worker {
     pub(super) async fn run(mut self) {
         loop {
             // It may have come while something was done, which has not waited for it.
-            let has_changed = self.inputs.desired.has_changed().unwrap_or(false);
-            let desired = self.inputs.desired.borrow_and_update().clone();
+            let (has_changed, desired) = {
+                let newest = self.inputs.desired.borrow_and_update();
+                (newest.has_changed(), newest.clone())
+            };
             if has_changed {
                 self.take_news(&desired).await;
             }

@@ -16,7 +16,7 @@ use xebec_proto::v1::stream_frame::Frame;
 use xebec_proto::v1::{AttachStream, ExecStream, LogStream, OpenStream, StreamFrame};
 
 use super::images::write_busybox;
-use super::stage::{Stage, deleted, pod};
+use super::stage::{PATIENCE, Stage, deleted, pod};
 use crate::config::Layout;
 use crate::containerd::{Containerd, Runtime, Settings, Supervisor};
 use crate::images::ImageDirectory;
@@ -168,10 +168,15 @@ fn shell(script: &str) -> serde_json::Value {
     json!({"name": "main", "image": IMAGE, "command": ["sh", "-c", script]})
 }
 
+/// What a stream says next, unless it has ended.
+async fn next(frames: &mut mpsc::Receiver<StreamFrame>) -> Option<StreamFrame> {
+    tokio::time::timeout(PATIENCE, frames.recv()).await.expect("the stream goes on or ends")
+}
+
 /// Everything a stream says until it ends, errors last: output and errors come by ways of their own, in no order.
 async fn collect(mut frames: mpsc::Receiver<StreamFrame>) -> (String, Option<i32>) {
     let (mut text, mut errors, mut code) = (Vec::new(), Vec::new(), None);
-    while let Some(frame) = frames.recv().await {
+    while let Some(frame) = next(&mut frames).await {
         match frame.frame.unwrap() {
             Frame::Stdout(bytes) => text.extend(bytes),
             Frame::Stderr(bytes) | Frame::ErrorJson(bytes) => errors.extend(bytes),
@@ -264,7 +269,7 @@ async fn real_container_killed_is_restarted_and_adopted_by_the_next_agent() {
     let pid = first.container("main").running().unwrap().pid;
     let following = LogStream { follow: true, ..LogStream::default() };
     let (_input, mut frames) = stage.stream(open("adopt", Kind::Logs(following)));
-    frames.recv().await.expect("it says something");
+    next(&mut frames).await.expect("it says something");
     kill(Pid::from_raw(pid.cast_signed()), Signal::SIGKILL).unwrap();
     let second = stage.until("adopt", "it is restarted", |observed| {
         observed.container("main").running().is_some_and(|running| running.pid != pid)
@@ -289,7 +294,7 @@ async fn real_container_killed_is_restarted_and_adopted_by_the_next_agent() {
         stage.stream(open("adopt", Kind::Logs(LogStream { follow: true, ..LogStream::default() })));
     let mut log = String::new();
     while log.lines().count() < 40 {
-        if let Some(Frame::Stdout(bytes)) = frames.recv().await.expect("it goes on").frame {
+        if let Some(Frame::Stdout(bytes)) = next(&mut frames).await.expect("it goes on").frame {
             log.push_str(&String::from_utf8_lossy(&bytes));
         }
     }
@@ -412,10 +417,10 @@ async fn attach_to_a_reader(stage: &mut Stage) {
     let (input, mut frames) = stage.stream(open("reader", Kind::Attach(AttachStream { stdin: true, tty: false })));
     let send = |frame| input.send(StreamFrame { frame: Some(frame), ..StreamFrame::default() });
     send(Frame::Stdin("hello\n".into())).await.unwrap();
-    let heard = frames.recv().await.unwrap().frame;
+    let heard = next(&mut frames).await.unwrap().frame;
     assert_eq!(heard, Some(Frame::Stdout("heard hello".into())));
     send(Frame::StdinClosed(true)).await.unwrap();
-    assert_eq!(frames.recv().await.unwrap().frame, Some(Frame::End(true)));
+    assert_eq!(next(&mut frames).await.unwrap().frame, Some(Frame::End(true)));
     stage.until("reader", "it ended", |observed| observed.container("main").exit().is_some()).await;
 }
 

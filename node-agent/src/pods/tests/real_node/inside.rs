@@ -8,7 +8,6 @@ use xebec_node_plan::pod::observed::Observed;
 use xebec_proto::v1::Reference;
 
 use super::super::images::write_image;
-use super::super::stage::PATIENCE;
 use super::volumes::config_map;
 use super::*;
 

@@ -214,7 +214,7 @@ async fn stop(stage: &mut Stage, all: &[Stopped]) {
         stage.until(uid, "it runs", Observed::any_running).await;
         let following = LogStream { follow: true, ..LogStream::default() };
         let (_input, mut frames) = stage.stream(open(uid, Kind::Logs(following)));
-        frames.recv().await.expect("it says that it listens");
+        next(&mut frames).await.expect("it says that it listens");
         stage.assign(&deleted(pod, *grace)).await;
     }
 }
