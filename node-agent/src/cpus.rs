@@ -100,7 +100,12 @@ impl Cpus {
     }
 
     /// A container's limits. Who has processors for itself is not held up on them.
-    pub fn limits(&self, uid: &str, spec: &PodSpec, container: &Container) -> Limits {
+    pub fn limits(&self, uid: &str, container: &Container) -> Limits {
+        self.limits_in(uid, &PodSpec::default(), container)
+    }
+
+    /// The same in a pod that may have limits as a whole.
+    pub fn limits_in(&self, uid: &str, spec: &PodSpec, container: &Container) -> Limits {
         let limits = limits_in(spec, container);
         if self.own(uid, &container.name).is_empty() { limits } else { Limits { cpu_quota_us: None, ..limits } }
     }
@@ -162,7 +167,7 @@ mod tests {
         let own = before.give("u", &spec, &spec.containers[0]).unwrap();
         before.place("u", "a", "/xebec/podu/2").unwrap();
         assert_eq!([set("podother/1"), set("podu/2")], ["0,3", "1-2"]);
-        assert_eq!(before.limits("u", &spec, &spec.containers[0]).cpu_quota_us, None);
+        assert_eq!(before.limits("u", &spec.containers[0]).cpu_quota_us, None);
 
         let after = cpus(mount.path());
         let owner = Some(Owner { pod_uid: "u".to_owned(), container: "a".to_owned(), attempt: 0 });

@@ -82,7 +82,7 @@ impl PodContext {
     /// What a container may use.
     pub fn limits(&self, container: &Container) -> Limits {
         let swap_bytes = self.node.swap.map_or(0, |swap| swap.of(self.desired.spec(), container));
-        Limits { swap_bytes, ..self.node.cpus.limits(self.uid(), self.desired.spec(), container) }
+        Limits { swap_bytes, ..self.node.cpus.limits_in(self.uid(), self.desired.spec(), container) }
     }
 
     /// What its containers may use together. `in_sandbox`: the pod's runtime keeps them in one.

@@ -8,6 +8,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use xebec_api::StringMap;
 use xebec_api::gateway;
 use xebec_api::gateway::spec::{ClassSpec, GatewaySpec, GrantSpec, TlsPolicySpec};
 use xebec_api::node::NodeFacts;
@@ -213,6 +214,11 @@ impl Facts {
     /// What a workload, a Service or a PodDisruptionBudget selects.
     pub(super) fn any_selector(&self) -> Option<&LabelSelector> {
         self.selector().or(self.chooser())
+    }
+
+    /// Whether a Service or a PodDisruptionBudget is about pods with these labels.
+    pub fn chooses(&self, labels: &StringMap) -> bool {
+        self.chooser().is_some_and(|selector| selector.matches(labels))
     }
 }
 

@@ -169,6 +169,9 @@ async fn the_stored_version_changes_under_the_objects(stage: &Stage) {
     stage.webhook.answers(|_, request| convert(request));
     let (_, seen) = stage.get(&path).await;
     assert_eq!(stage.webhook.asked().len(), 1, "it is still stored as it was written");
+    let mut unversioned = seen.clone();
+    unversioned["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+    assert_eq!(stage.send("PUT", &path, unversioned).await.0, 422, "an update must say which version it replaces");
     let (code, written) = stage.send("PUT", &path, seen.clone()).await;
     assert_eq!(code, 200, "{written}");
     assert_ne!(written["metadata"]["resourceVersion"], seen["metadata"]["resourceVersion"], "an update writes it anew");
@@ -197,8 +200,8 @@ async fn what_the_webhook_cannot_do_is_told(stage: &Stage) {
             message.contains("conversion webhook for shop.example/v1, Kind=Cart failed: ") && message.contains(why),
             "{message}"
         );
-        let (code, _) = stage.send("PUT", &path, cart("many-3", json!({"width": "1"}))).await;
-        assert_eq!(code, 422, "an update must say which version it replaces");
+        let (code, body) = stage.send("PUT", &path, cart("many-3", json!({"width": "1"}))).await;
+        assert!(code == 500 && body["message"].as_str().unwrap().contains(why), "nor is it replaced unread: {body}");
     }
     assert_eq!(stage.send("DELETE", &path, json!({})).await.0, 200, "what cannot be converted can still be deleted");
     assert_eq!(stage.send("DELETE", &format!("{DEFINITIONS}/{NAME}"), json!({})).await.0, 200);

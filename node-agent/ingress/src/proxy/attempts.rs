@@ -60,3 +60,17 @@ async fn within<T>(
         None => work.await,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_route_names_is_tried_again() {
+        let retry = Retry { attempts: 1, codes: vec![500, 503], backoff: Duration::ZERO };
+        assert_eq!([200, 500, 502, 503].map(|status| retry.is_for(Ok(status))), [false, true, false, true]);
+        let refusals =
+            [Refusal::Late, Refusal::Lost, Refusal::Unreachable, Refusal::NoEndpoints, Refusal::ClientSilent];
+        assert_eq!(refusals.map(|refusal| retry.is_for(Err(&refusal))), [true, true, true, false, false]);
+    }
+}

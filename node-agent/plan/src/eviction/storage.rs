@@ -8,6 +8,7 @@ use xebec_api::amounts::pod::{Sort, asked};
 
 use super::rank::is_critical;
 use crate::resources::whole;
+use crate::restart::is_sidecar;
 
 const RESOURCE: &str = "ephemeral-storage";
 
@@ -73,7 +74,7 @@ fn of_pod(spec: &PodSpec, written: &StorageUsage) -> Option<String> {
 
 /// The containers that run to the pod's end: sidecars too.
 fn lasting(spec: &PodSpec) -> impl Iterator<Item = &Container> {
-    let sidecars = spec.init_containers.iter().flatten().filter(|one| one.restart_policy.as_deref() == Some("Always"));
+    let sidecars = spec.init_containers.iter().flatten().filter(|one| is_sidecar(one));
     sidecars.chain(&spec.containers)
 }
 
