@@ -14,12 +14,21 @@ pub(crate) struct Position {
     seen: u64,
 }
 
+/// What of a node has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Changed {
+    /// Its pods, or its images.
+    Contents,
+    /// Whether it is there, what it offers, or whether it is alone with the value of a label.
+    Offer,
+}
+
 pub(crate) struct Changes {
-    /// Grows whenever a node comes, goes or gets other labels.
+    /// Grows whenever rules mean other pods than before.
     era: u64,
     /// Changes that are forgotten.
     forgotten: u64,
-    nodes: VecDeque<NodeId>,
+    nodes: VecDeque<(NodeId, Changed)>,
 }
 
 impl Default for Changes {
@@ -30,25 +39,19 @@ impl Default for Changes {
 }
 
 impl Changes {
-    /// The pods of a node have changed, or what it offers.
-    pub(crate) fn note(&mut self, node: NodeId) {
-        self.nodes.push_back(node);
+    pub(crate) fn note(&mut self, node: NodeId, what: Changed) {
+        self.nodes.push_back((node, what));
         if self.nodes.len() > REMEMBERED {
             self.nodes.pop_front();
             self.forgotten += 1;
         }
     }
 
-    /// Nodes belong together in other ways, so rules over many nodes say something else of all.
+    /// Rules over many nodes count other pods, so they may say something else of all.
     pub(crate) fn begin_era(&mut self) {
         self.era += 1;
         self.forgotten += self.nodes.len() as u64;
         self.nodes.clear();
-    }
-
-    /// Another number means that nodes may have come, gone or got other labels.
-    pub(crate) fn era(&self) -> u64 {
-        self.era
     }
 
     pub(crate) fn position(&self) -> Position {
@@ -56,7 +59,7 @@ impl Changes {
     }
 
     /// What has changed since. `None` if that is too much, or too long ago.
-    pub(crate) fn since(&self, position: Position) -> Option<impl Iterator<Item = NodeId>> {
+    pub(crate) fn since(&self, position: Position) -> Option<impl Iterator<Item = (NodeId, Changed)>> {
         let seen = position.seen.checked_sub(self.forgotten).filter(|_| position.era == self.era)?;
         Some(self.nodes.iter().skip(usize::try_from(seen).ok()?).copied())
     }

@@ -13,6 +13,8 @@ use crate::term::Term;
 
 /// Classes that are kept. Each holds some 100 bytes a node.
 const MOST: usize = 64;
+/// So many classes for one node count as one: a DaemonSet's pods are not to push out the others.
+const SMALL: usize = 64;
 
 /// Pods that ask for the same, whom the same rules concern, and who get nodes under the same profile.
 pub(crate) struct Class {
@@ -47,7 +49,7 @@ pub(crate) struct Classes {
 
 impl Classes {
     pub(crate) fn is_full(&self) -> bool {
-        self.size >= MOST
+        self.size >= MOST * SMALL
     }
 
     pub(crate) fn clear(&mut self) {
@@ -61,7 +63,7 @@ impl Classes {
         }
         let classes = self.known.get_mut(demand).expect("it was put there");
         classes.entry((terms, profile.clone())).or_insert_with_key(|(terms, profile)| {
-            self.size += 1;
+            self.size += if demand.meant_for().is_some() && terms.is_empty() { 1 } else { SMALL };
             self.last += 1;
             let ranking = Ranking::new(terms.clone(), profile.clone());
             Class { number: self.last, ranking, reasons: None, refusal: None, compared: None }

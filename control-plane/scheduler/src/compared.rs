@@ -31,7 +31,7 @@ impl Compared {
 
     /// `None`: too much has changed.
     fn catch_up(mut self, snapshot: &Snapshot) -> Option<Compared> {
-        let changed: BTreeSet<NodeId> = snapshot.changes.since(self.seen)?.collect();
+        let changed: BTreeSet<NodeId> = snapshot.changes.since(self.seen)?.map(|(node, _)| node).collect();
         self.plans.retain(|(_, plan)| !changed.contains(&plan.node));
         self.waiting.extend(changed);
         self.seen = snapshot.changes.position();
@@ -62,6 +62,7 @@ mod tests {
     use xebec_api::Object;
 
     use super::*;
+    use crate::changes::Changed;
 
     fn cluster(nodes: usize) -> Snapshot {
         let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}});
@@ -83,7 +84,7 @@ mod tests {
         for _ in 0..1_000 {
             let mut compared = Compared::renew(known.take(), 7, &snapshot);
             let plan = compared.best(100, look).expect("there is room everywhere");
-            snapshot.changes.note(plan.node);
+            snapshot.changes.note(plan.node, Changed::Contents);
             nodes.insert(plan.node);
             known = Some(compared);
         }

@@ -1,14 +1,12 @@
 //! One rule over many nodes, counted: what each domain has, kept true node by node.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use xebec_api::fit::Demand;
 
 use crate::census::{Census, Member};
 use crate::snapshot::{NodeId, Snapshot};
 use crate::term::{DomainCounts, Rule, Term};
-use crate::topology::Topology;
 
 /// Where a node is, as far as a rule sees it. Nodes of one domain are alike to the rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,14 +19,21 @@ pub(crate) enum NodeDomain {
     Shared(usize),
 }
 
+/// Where a node was when it was last judged.
+#[derive(Clone, Copy, Default)]
+struct Place {
+    domain: Option<u32>,
+    is_alone: bool,
+    /// Whether its pods count.
+    is_counted: bool,
+}
+
 pub(crate) struct Domains {
     pub(crate) term: Term,
-    topology: Arc<Topology>,
-    /// Of the labels without which the pods of a node do not count.
-    needed: Vec<Arc<Topology>>,
-    /// The nodes whose pods count.
-    counted: Vec<bool>,
-    /// How many of them each domain has.
+    /// The labels without which the pods of a node do not count.
+    needed: Vec<String>,
+    places: Vec<Place>,
+    /// How many nodes whose pods count each domain has.
     sizes: Vec<usize>,
     sums: Vec<i64>,
     total: i64,
@@ -39,47 +44,55 @@ pub(crate) struct Domains {
 }
 
 impl Domains {
-    pub(crate) fn new(term: &Term, terms: &[Term], demand: &Demand, snapshot: &Snapshot) -> Self {
-        let topology = snapshot.topologies.get(&term.topology_key, snapshot);
-        let mut domains = Self {
-            term: term.clone(),
-            needed: term.needs(terms).map(|key| snapshot.topologies.get(key, snapshot)).collect(),
-            counted: vec![false; snapshot.capacity()],
-            sizes: vec![0; topology.values()],
-            sums: vec![0; topology.values()],
-            topology,
-            total: 0,
-            levels: BTreeMap::new(),
-            open: 0,
-        };
-        snapshot.offers().for_each(|(id, ..)| domains.judge(id, demand, snapshot));
-        domains
+    /// It knows no node until that is judged.
+    pub(crate) fn new(term: &Term, terms: &[Term]) -> Self {
+        let needed = term.needs(terms).filter(|key| *key != term.topology_key).map(str::to_owned).collect();
+        let (places, sizes, sums, levels) = Default::default();
+        Self { term: term.clone(), needed, places, sizes, sums, total: 0, levels, open: 0 }
     }
 
-    /// Looks whether the pods of a node count. None of them may be counted at present.
+    /// Looks where a node is, and whether its pods count. None of them may be counted at present.
     pub(crate) fn judge(&mut self, id: NodeId, demand: &Demand, snapshot: &Snapshot) {
-        let Some((domain, (node, offer))) = self.topology.domain(id).zip(snapshot.offer(id)) else { return };
-        let has_labels = self.needed.iter().all(|other| other.domain(id).is_some());
-        let counts = has_labels && self.term.counts(demand, node, offer);
-        let counted = std::mem::replace(&mut self.counted[id], counts);
-        let was_open = self.sizes[domain] > 0;
-        self.sizes[domain] = self.sizes[domain] + usize::from(counts) - usize::from(counted);
-        match (was_open, self.sizes[domain] > 0) {
-            (false, true) => {
-                self.open += 1;
-                *self.levels.entry(0).or_default() += 1;
-            }
-            (true, false) => {
+        if self.places.len() <= id {
+            self.places.resize(snapshot.capacity(), Place::default());
+        }
+        let place = self.find(id, demand, snapshot).unwrap_or_default();
+        let before = std::mem::replace(&mut self.places[id], place);
+        if let Some(domain) = before.domain.filter(|_| before.is_counted) {
+            self.sizes[domain as usize] -= 1;
+            if self.sizes[domain as usize] == 0 {
                 self.open -= 1;
                 self.leave_level(0);
             }
-            _ => {}
         }
+        let Some(domain) = place.domain.map(|domain| domain as usize) else { return };
+        if self.sizes.len() <= domain {
+            self.sizes.resize(domain + 1, 0);
+            self.sums.resize(domain + 1, 0);
+        }
+        self.sizes[domain] += usize::from(place.is_counted);
+        if place.is_counted && self.sizes[domain] == 1 {
+            self.open += 1;
+            *self.levels.entry(0).or_default() += 1;
+        }
+    }
+
+    fn find(&self, id: NodeId, demand: &Demand, snapshot: &Snapshot) -> Option<Place> {
+        let (node, offer) = snapshot.offer(id)?;
+        let topology = snapshot.topologies.get(&self.term.topology_key)?;
+        let domain = topology.domain(id)?;
+        let has_labels = self.needed.iter().all(|key| offer.labels.contains_key(key));
+        let is_counted = has_labels && self.term.counts(demand, node, offer);
+        Some(Place { domain: Some(domain), is_alone: topology.only_node(domain).is_some(), is_counted })
+    }
+
+    fn place(&self, node: NodeId) -> Place {
+        self.places.get(node).copied().unwrap_or_default()
     }
 
     /// What counts on a node.
     pub(crate) fn on(&self, node: NodeId, census: &Census) -> i64 {
-        if !self.counted[node] {
+        if !self.place(node).is_counted {
             return 0;
         }
         self.term.counted.iter().map(|(tally, weight)| weight * census.on(node, *tally)).sum()
@@ -87,7 +100,7 @@ impl Domains {
 
     /// What one pod of the node adds to that.
     pub(crate) fn of(&self, node: NodeId, pod: &Member, census: &Census) -> i64 {
-        if !self.counted[node] {
+        if !self.place(node).is_counted {
             return 0;
         }
         let counted = self.term.counted.iter().filter(|(tally, _)| census.includes(*tally, pod));
@@ -96,9 +109,9 @@ impl Domains {
 
     /// What counts on a node has changed.
     pub(crate) fn change(&mut self, node: NodeId, by: i64) {
-        let Some(domain) = self.topology.domain(node).filter(|_| by != 0) else { return };
-        let before = self.sums[domain];
-        self.sums[domain] += by;
+        let Some(domain) = self.place(node).domain.filter(|_| by != 0) else { return };
+        let before = self.sums[domain as usize];
+        self.sums[domain as usize] += by;
         self.total += by;
         self.leave_level(before);
         *self.levels.entry(before + by).or_default() += 1;
@@ -114,10 +127,10 @@ impl Domains {
     }
 
     pub(crate) fn node_domain(&self, node: NodeId, count: i64) -> NodeDomain {
-        match self.topology.domain(node) {
-            None => NodeDomain::Missing,
-            Some(domain) if self.topology.is_alone(domain) => NodeDomain::Single(count),
-            Some(domain) => NodeDomain::Shared(domain),
+        match self.place(node) {
+            Place { domain: None, .. } => NodeDomain::Missing,
+            Place { is_alone: true, .. } => NodeDomain::Single(count),
+            Place { domain: Some(domain), .. } => NodeDomain::Shared(domain as usize),
         }
     }
 

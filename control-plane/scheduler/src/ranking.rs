@@ -11,7 +11,7 @@ use std::sync::Arc;
 use xebec_api::fit::Demand;
 use xebec_api::scheduler_profiles::Profile;
 
-use crate::changes::Position;
+use crate::changes::{Changed, Position};
 use crate::decision::Reason;
 use crate::domains::{Domains, NodeDomain};
 use crate::filter::Filters;
@@ -61,28 +61,29 @@ impl Ranking {
 
     /// Takes in what has changed since it was last asked.
     pub(crate) fn catch_up(&mut self, demand: &Demand, snapshot: &Snapshot) {
-        match snapshot.changes.since(self.seen) {
-            Some(changed) => changed.for_each(|id| self.rank(demand, snapshot, id)),
-            None => self.begin(demand, snapshot),
+        // Without rules over many nodes no other matters to a pod that is for one of them.
+        let only = demand.meant_for().filter(|_| self.terms.is_empty());
+        match (only, snapshot.changes.since(self.seen)) {
+            (Some(name), _) => self.begin(demand, snapshot, snapshot.find(name).map_or(0..0, |id| id..id + 1)),
+            (None, None) => self.begin(demand, snapshot, 0..snapshot.capacity()),
+            (None, Some(changed)) => {
+                self.make_room(snapshot.capacity());
+                changed.for_each(|(id, what)| self.rank(demand, snapshot, id, what));
+            }
         }
         self.seen = snapshot.changes.position();
     }
 
-    fn begin(&mut self, demand: &Demand, snapshot: &Snapshot) {
-        let terms = &self.terms;
-        // Without rules over many nodes no other matters to a pod that is for one of them.
-        let known = match demand.meant_for().filter(|_| terms.is_empty()) {
-            Some(name) => snapshot.find(name).map_or(0..0, |id| id..id + 1),
-            None => 0..snapshot.capacity(),
-        };
-        self.domains = terms.iter().map(|term| Domains::new(term, terms, demand, snapshot)).collect();
-        self.first = known.start;
-        self.counts = vec![0; terms.len() * known.len()];
-        self.ranks = vec![None; known.len()];
-        self.rows = Rows::default();
-        for id in known.filter(|id| snapshot.offer(*id).is_some()) {
-            self.rank(demand, snapshot, id);
-        }
+    fn begin(&mut self, demand: &Demand, snapshot: &Snapshot, known: Range<NodeId>) {
+        self.domains = self.terms.iter().map(|term| Domains::new(term, &self.terms)).collect();
+        (self.first, self.counts, self.ranks, self.rows) = (known.start, Vec::new(), Vec::new(), Rows::default());
+        self.make_room(known.len());
+        known.for_each(|id| self.rank(demand, snapshot, id, Changed::Offer));
+    }
+
+    fn make_room(&mut self, nodes: usize) {
+        self.counts.resize(self.terms.len() * nodes, 0);
+        self.ranks.resize(nodes, None);
     }
 
     /// Where the counts of a known node are.
@@ -95,14 +96,13 @@ impl Ranking {
         id.checked_sub(self.first).unwrap_or(usize::MAX)
     }
 
-    fn rank(&mut self, demand: &Demand, snapshot: &Snapshot, id: NodeId) {
-        // One that came since has no Node object, or all would begin anew.
+    fn rank(&mut self, demand: &Demand, snapshot: &Snapshot, id: NodeId, what: Changed) {
         let at = self.index(id);
-        let Some(before) = self.ranks.get_mut(at).map(Option::take) else { return };
+        let before = self.ranks[at].take();
         let counts = self.counts_at(at);
         let counts = &mut self.counts[counts];
         for (domains, count) in self.domains.iter_mut().zip(counts.iter_mut()) {
-            if domains.term.honors_taints() {
+            if what == Changed::Offer {
                 domains.change(id, -std::mem::take(count));
                 domains.judge(id, demand, snapshot);
             }

@@ -13,6 +13,7 @@ use crate::decision::{Decision, Preemption, Reason, Reasons, Unfit, Victim};
 use crate::preemption::{self, Plan};
 use crate::snapshot::{Assignment, NodeId, Snapshot};
 use crate::term::{self, Term};
+use crate::topology::ZONE;
 
 /// A pod that waits for a node.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +64,7 @@ impl Snapshot {
         let nominated = self.withdraw(candidate);
         if classes.is_full() {
             classes.clear();
+            self.topologies.clear();
             self.census.forget_unused();
         }
         let terms = self.terms(candidate);
@@ -102,13 +104,14 @@ impl Snapshot {
         let says_how = demand.pod_rules.as_ref().is_some_and(|rules| !rules.spread.is_empty());
         let is_spread = !says_how
             && match &profile.default_constraints {
-                None => has_choice && self.has_zones(),
+                None => has_choice && self.topology(ZONE).values() > 1,
                 Some(constraints) => !constraints.is_empty(),
             };
         let peers = if is_spread { self.peers.of(demand.group, &identity) } else { None };
         let mut terms = term::of(&mut self.census, &identity, demand, peers, profile);
         // Who has no choice prefers nothing.
         terms.retain(|term| if term.is_required() { !profile.off.contains(&term.plugin()) } else { has_choice });
+        terms.iter().for_each(|term| _ = self.topology(&term.topology_key));
         terms
     }
 

@@ -9,12 +9,12 @@ use xebec_api::{Meta, StringMap};
 
 use crate::budgets::{Budget, Budgets};
 use crate::census::{Census, Identity, Member};
-use crate::changes::{Changes, Position};
+use crate::changes::{Changed, Changes, Position};
 use crate::classes::Classes;
 use crate::decision::Effect;
 use crate::node::{NodeState, Offer, Usage};
 use crate::peers::Peers;
-use crate::topology::{Topologies, ZONE};
+use crate::topology::Topology;
 
 /// Position of a node in the snapshot. Positions are used again after a node has gone.
 pub(crate) type NodeId = usize;
@@ -58,13 +58,14 @@ pub struct Snapshot {
     ids: BTreeMap<Arc<str>, NodeId>,
     /// How many of them have a Node object.
     pub(crate) offering: usize,
+    /// Grows whenever a node comes, goes or gets other labels.
+    pub(crate) era: u64,
     /// The node and priority of each pod, by its uid.
     pods: BTreeMap<Arc<str>, (NodeId, i32)>,
     /// The pods of each node, the least important first.
     residents: Vec<Residents>,
-    /// Whether nodes are in more than one zone, once somebody has asked.
-    has_zones: Option<bool>,
-    pub(crate) topologies: Topologies,
+    /// Those that classes have asked for, by their labels.
+    pub(crate) topologies: BTreeMap<String, Topology>,
     pub(crate) census: Census,
     pub(crate) changes: Changes,
     /// How much of the changes the caller knows.
@@ -94,18 +95,14 @@ impl Snapshot {
         if state.offer.as_deref() == Some(&offer) {
             // What images a node has matters to no other, and keeps no pod away.
             if has_new_images {
-                self.changes.note(id);
+                self.changes.note(id, Changed::Contents);
             }
             return Effect::None;
         }
-        let is_labelled_alike = state.offer.as_ref().is_some_and(|before| before.labels == offer.labels);
-        let is_new = state.offer.replace(Arc::new(offer)).is_none();
-        self.offering += usize::from(is_new);
-        if is_labelled_alike {
-            self.changes.note(id);
-        } else {
-            self.nodes_have_changed();
-        }
+        let before = state.offer.replace(Arc::new(offer));
+        self.offering += usize::from(before.is_none());
+        self.era += u64::from(before.is_none_or(|before| before.labels != *labels));
+        self.note_offer(id, Some(labels));
         Effect::MayFit
     }
 
@@ -114,14 +111,19 @@ impl Snapshot {
         let Some(&id) = self.ids.get(name) else { return Effect::None };
         let was_there = self.node_mut(id).offer.take().is_some();
         self.offering -= usize::from(was_there);
+        self.era += 1;
         self.drop_if_unused(id);
-        self.nodes_have_changed();
+        self.note_offer(id, None);
         Effect::PodGone
     }
 
-    fn nodes_have_changed(&mut self) {
-        self.has_zones = None;
-        self.changes.begin_era();
+    /// A node offers something else and has these labels, or is gone.
+    fn note_offer(&mut self, id: NodeId, labels: Option<&StringMap>) {
+        self.changes.note(id, Changed::Offer);
+        for (key, topology) in &mut self.topologies {
+            let others = topology.set(id, labels.and_then(|labels| labels.get(key)));
+            others.into_iter().flatten().for_each(|other| self.changes.note(other, Changed::Offer));
+        }
     }
 
     /// A Pod object was created or changed. Unbound pods take nothing (one that [`Snapshot::schedule`] has placed stays
@@ -153,7 +155,7 @@ impl Snapshot {
         let Some(placed) = self.residents[node].remove(&(priority, uid)) else { return Effect::None };
         self.node_mut(placed.node).remove(&placed.usage);
         self.census.remove(placed.node, &placed.member);
-        self.changes.note(placed.node);
+        self.changes.note(placed.node, Changed::Contents);
         self.drop_if_unused(placed.node);
         Effect::PodGone
     }
@@ -163,7 +165,7 @@ impl Snapshot {
         if let Some(placed) = self.placed_mut(uid).filter(|placed| placed.assignment == Assignment::Preempted) {
             placed.assignment = Assignment::Bound;
             let node = placed.node;
-            self.changes.note(node);
+            self.changes.note(node, Changed::Contents);
         }
     }
 
@@ -179,12 +181,11 @@ impl Snapshot {
         if std::mem::take(&mut self.has_freed) { Effect::PodGone } else { Effect::None }
     }
 
-    /// The nodes that have changed, or whose pods have, since this was last asked or skipped. None if there are too many, or if nodes have
-    /// come, gone or got other labels.
+    /// The nodes that have changed, or whose pods have, since this was last asked or skipped. None if there are too many.
     pub fn take_changed(&mut self) -> BTreeSet<Arc<str>> {
         let told = std::mem::replace(&mut self.told, self.changes.position());
         let changed = self.changes.since(told).into_iter().flatten();
-        changed.filter_map(|id| Some(self.nodes.get(id)?.as_ref()?.name.clone())).collect()
+        changed.filter_map(|(id, _)| Some(self.nodes.get(id)?.as_ref()?.name.clone())).collect()
     }
 
     /// The caller knows of all changes until now.
@@ -273,16 +274,13 @@ impl Snapshot {
         residents.map(|((_, uid), placed)| (uid, &**placed))
     }
 
-    /// Whether nodes are in more than one zone.
-    pub(crate) fn has_zones(&mut self) -> bool {
-        let found = self.has_zones.unwrap_or_else(|| self.look_for_zones());
-        self.has_zones = Some(found);
-        found
-    }
-
-    fn look_for_zones(&self) -> bool {
-        let mut zones = self.offers().filter_map(|(_, _, offer)| offer.labels.get(ZONE));
-        zones.next().is_some_and(|first| zones.any(|zone| zone != first))
+    /// The nodes by their values of a label. It is kept true from now on.
+    pub(crate) fn topology(&mut self, key: &str) -> &Topology {
+        if !self.topologies.contains_key(key) {
+            let topology = Topology::new(key, self.offers().map(|(id, _, offer)| (id, &offer.labels)));
+            self.topologies.insert(key.to_owned(), topology);
+        }
+        &self.topologies[key]
     }
 
     /// Counts a pod on a node.
@@ -292,7 +290,7 @@ impl Snapshot {
         let member = self.census.add(node, Identity::of(meta), pod.demand.pod_rules.as_deref());
         let uid: Arc<str> = meta.uid.as_str().into();
         self.pods.insert(uid.clone(), (node, pod.priority));
-        self.changes.note(node);
+        self.changes.note(node, Changed::Contents);
         let created = meta.creation_timestamp.as_deref().map(Into::into);
         let (name, priority) = (meta.name.as_str().into(), pod.priority);
         let placed = PlacedPod { node, usage, member, name, priority, created, assignment };
@@ -375,5 +373,24 @@ mod tests {
         assert!(!ranked_anew(&mut snapshot, "empty", "a"), "it has no pods");
         assert!(!ranked_anew(&mut snapshot, "other", "b"), "no rule is about that");
         assert!(ranked_anew(&mut snapshot, "other", "a"));
+    }
+
+    #[test]
+    fn a_node_that_comes_moves_or_goes_changes_only_itself_and_those_that_it_leaves_alone_or_joins() {
+        let node = Object::from_value(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}})).unwrap();
+        let mut snapshot = Snapshot::new();
+        snapshot.topology("rack");
+        let mut put = |name: &str, rack: Option<&str>| {
+            match rack.map(|rack| StringMap::from([("rack".to_owned(), rack.to_owned())])) {
+                Some(labels) => snapshot.apply_node(name, &labels, node.node().unwrap()),
+                None => snapshot.remove_node(name),
+            };
+            Vec::from_iter(snapshot.take_changed()).join(" ")
+        };
+        (0..1_000).for_each(|number| _ = put(&format!("n{number}"), Some("full")));
+        assert_eq!(put("a", Some("full")), "a");
+        assert_eq!(put("a", Some("new")), "a");
+        assert_eq!(put("b", Some("new")), "a b");
+        assert_eq!(put("a", None), "b");
     }
 }

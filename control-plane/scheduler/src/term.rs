@@ -191,11 +191,6 @@ impl Term {
         same.map(|term| term.topology_key.as_str())
     }
 
-    /// Whether it depends on a node's taints whether its pods count.
-    pub(crate) fn honors_taints(&self) -> bool {
-        self.spread().is_some_and(|spread| spread.honors_taints)
-    }
-
     /// Whether the pods of a node count that has these labels. For spreading it must be one that the pod could go to, as far as the
     /// constraint says so.
     pub(crate) fn counts(&self, demand: &Demand, node: &NodeState, offer: &Offer) -> bool {

@@ -1,65 +1,84 @@
-//! Which nodes belong together: those that have the same value of a label.
+//! Which nodes belong together: those that have the same value of a label. Kept true node by node.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::snapshot::{NodeId, Snapshot};
+use xebec_api::StringMap;
+
+use crate::snapshot::NodeId;
 
 /// The label that names a node's zone.
 pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// Topologies that are kept. Nearly all rules are about zones or hosts.
-const KEPT: usize = 16;
-
-/// Those that were asked for since nodes last got other labels, by their keys: all classes of pods share them.
+/// The nodes by their values of one label. The values are numbered; a number is used again after its last node has gone.
 #[derive(Default)]
-pub(crate) struct Topologies(Mutex<(u64, BTreeMap<String, Arc<Topology>>)>);
-
-impl Topologies {
-    pub(crate) fn get(&self, key: &str, snapshot: &Snapshot) -> Arc<Topology> {
-        let (era, known) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if std::mem::replace(era, snapshot.changes.era()) != *era || known.len() > KEPT {
-            known.clear();
-        }
-        known.entry(key.to_owned()).or_insert_with(|| Arc::new(Topology::new(key, snapshot))).clone()
-    }
-}
-
-/// The nodes by their values of one label. The values are numbered.
 pub(crate) struct Topology {
-    domains: Vec<Option<usize>>,
-    /// How many nodes have each value.
-    sizes: Vec<usize>,
+    of_nodes: Vec<Option<u32>>,
+    numbers: BTreeMap<String, u32>,
+    /// The value and the nodes of each number.
+    domains: Vec<(String, BTreeSet<NodeId>)>,
+    free: Vec<u32>,
 }
 
 impl Topology {
-    fn new(key: &str, snapshot: &Snapshot) -> Self {
-        let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
-        let (mut domains, mut sizes) = (Vec::new(), Vec::new());
-        for (id, _, offer) in snapshot.offers() {
-            let Some(value) = offer.labels.get(key) else { continue };
-            let next = numbers.len();
-            let domain = *numbers.entry(value).or_insert(next);
-            sizes.resize(numbers.len(), 0);
-            sizes[domain] += 1;
-            domains.resize(id + 1, None);
-            domains[id] = Some(domain);
+    pub(crate) fn new<'a>(key: &str, nodes: impl Iterator<Item = (NodeId, &'a StringMap)>) -> Self {
+        let mut topology = Self::default();
+        nodes.for_each(|(node, labels)| _ = topology.set(node, labels.get(key)));
+        topology
+    }
+
+    /// A node has this value now. Gives the other nodes that are alone by that, or no longer.
+    pub(crate) fn set(&mut self, node: NodeId, value: Option<&String>) -> [Option<NodeId>; 2] {
+        if self.domain(node).map(|domain| &self.domains[domain as usize].0) == value {
+            return [None, None];
         }
-        Self { domains, sizes }
+        if self.of_nodes.len() <= node {
+            self.of_nodes.resize(node + 1, None);
+        }
+        [self.leave(node), value.and_then(|value| self.enter(node, value))]
+    }
+
+    fn leave(&mut self, node: NodeId) -> Option<NodeId> {
+        let domain = self.of_nodes[node].take()?;
+        let (value, nodes) = &mut self.domains[domain as usize];
+        nodes.remove(&node);
+        if nodes.is_empty() {
+            self.numbers.remove(value);
+            self.free.push(domain);
+        }
+        self.only_node(domain)
+    }
+
+    fn enter(&mut self, node: NodeId, value: &str) -> Option<NodeId> {
+        let domain = self.numbers.get(value).copied().unwrap_or_else(|| self.number(value));
+        let other = self.only_node(domain);
+        self.domains[domain as usize].1.insert(node);
+        self.of_nodes[node] = Some(domain);
+        other
+    }
+
+    fn number(&mut self, value: &str) -> u32 {
+        let domain = self.free.pop().unwrap_or_else(|| {
+            self.domains.push(Default::default());
+            self.domains.len() as u32 - 1
+        });
+        value.clone_into(&mut self.domains[domain as usize].0);
+        self.numbers.insert(value.to_owned(), domain);
+        domain
     }
 
     /// The number of a node's value; none if it has none.
-    pub(crate) fn domain(&self, node: NodeId) -> Option<usize> {
-        self.domains.get(node).copied().flatten()
+    pub(crate) fn domain(&self, node: NodeId) -> Option<u32> {
+        self.of_nodes.get(node).copied().flatten()
     }
 
-    /// Whether no other node has the same value.
-    pub(crate) fn is_alone(&self, domain: usize) -> bool {
-        self.sizes[domain] == 1
+    /// The node of a domain that has no other.
+    pub(crate) fn only_node(&self, domain: u32) -> Option<NodeId> {
+        let (_, nodes) = &self.domains[domain as usize];
+        nodes.first().copied().filter(|_| nodes.len() == 1)
     }
 
     /// How many values there are.
     pub(crate) fn values(&self) -> usize {
-        self.sizes.len()
+        self.numbers.len()
     }
 }

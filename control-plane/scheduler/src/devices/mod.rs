@@ -157,7 +157,7 @@ impl Devices {
         let (inventory, taken) = (&self.inventory, &self.taken);
         let (asking, mut matcher) = (asking(open), Matcher::new(&self.classes));
         let wish = open.iter().map(|(.., wants)| wants.spec.clone()).collect();
-        self.fits.nodes(wish, snapshot.changes.era(), snapshot.nodes(), |node| {
+        self.fits.nodes(wish, snapshot.era, snapshot.nodes(), |node| {
             let plan = matcher.plan(&asking, &inventory.seen_from(node))?;
             Ok(search::find(&plan, taken).ok().map(|found| found.is_some()))
         })

@@ -365,14 +365,34 @@ fn tainted_nodes(chance: &mut Chance) -> Vec<Object> {
     nodes.iter().map(|node| if chance.below(4) == 0 { with(node, taint.clone()) } else { node.clone() }).collect()
 }
 
-/// It gets a taint or loses it, and now and then more cores or another zone.
-fn changed_node(chance: &mut Chance, node: &Object) -> Object {
+/// A node gets a taint or loses it, and now and then more cores or another zone.
+fn change_node(chance: &mut Chance, cluster: &mut Cluster, snapshot: &mut Snapshot) {
+    let which = chance.below(cluster.nodes.len());
+    let node = &mut cluster.nodes[which];
     let taints = Vec::from_iter((chance.below(2) == 0).then(|| json!({"key": "own", "effect": "NoSchedule"})));
-    match chance.below(8) {
+    *node = match chance.below(8) {
         0 => with(node, json!({"metadata": {"labels": {ZONE: chance.one(&["a", "b"])}}})),
         1 => with(node, json!({"status": {"allocatable": {"cpu": "4"}}})),
         _ => with(node, json!({"spec": {"taints": taints}})),
+    };
+    snapshot.apply_node(&node.meta().name, &node.meta().labels, node.node().unwrap());
+}
+
+/// A node goes with its pods, or one comes, perhaps to a zone of its own.
+fn come_or_go(chance: &mut Chance, cluster: &mut Cluster, snapshot: &mut Snapshot) {
+    let name = format!("n{}", chance.below(8));
+    if let Some(at) = cluster.nodes.iter().position(|node| node.meta().name == name) {
+        cluster.nodes.remove(at);
+        let gone = cluster.pods.extract_if(.., |pod| on(pod) == name);
+        gone.for_each(|pod| _ = snapshot.remove_pod(pod.metadata.uid.as_deref().unwrap()));
+        snapshot.remove_node(&name);
+    } else {
+        let new = node(&name, json!({ZONE: chance.one(&["a", "b", "c", "d"])}), json!({}));
+        snapshot.apply_node(&name, &new.meta().labels, new.node().unwrap());
+        cluster.nodes.push(new);
     }
+    // Of equals the first is taken.
+    cluster.nodes.sort_by_key(|node| snapshot.nodes().position(|known| *known.name == node.meta().name));
 }
 
 /// Of so few kinds that their rankings are used again.
@@ -443,13 +463,14 @@ fn schedule_with_volume(snapshot: &mut Snapshot, object: &Object, pod: &Pod) -> 
 struct Makers {
     nodes: fn(&mut Chance) -> Vec<Object>,
     pod: fn(&mut Chance, &str) -> Object,
-    /// What becomes of one node before each pod.
-    change: Option<fn(&mut Chance, &Object) -> Object>,
+    /// What becomes of the nodes before each pod.
+    change: fn(&mut Chance, &mut Cluster, &mut Snapshot),
 }
 
-const USUAL: Makers = Makers { nodes, pod: random_pod, change: None };
-const CHOOSY: Makers = Makers { nodes: tainted_nodes, pod: choosy_pod, change: None };
-const RESTLESS: Makers = Makers { nodes: tainted_nodes, pod: spread_replica, change: Some(changed_node) };
+const USUAL: Makers = Makers { nodes, pod: random_pod, change: |_, _, _| {} };
+const CHOOSY: Makers = Makers { nodes: tainted_nodes, pod: choosy_pod, change: |_, _, _| {} };
+const RESTLESS: Makers = Makers { nodes: tainted_nodes, pod: spread_replica, change: change_node };
+const ELASTIC: Makers = Makers { nodes, pod: spread_replica, change: come_or_go };
 
 /// Pods come and go; each newcomer must get the node that the reference gives it. Before one in so many comes another goes.
 fn play(makers: &Makers, seed: u64, steps: usize, one_in: usize) {
@@ -464,12 +485,7 @@ fn play(makers: &Makers, seed: u64, steps: usize, one_in: usize) {
             let gone = cluster.pods.remove(chance.below(cluster.pods.len()));
             snapshot.remove_pod(gone.metadata.uid.as_deref().unwrap());
         }
-        if let Some(change) = makers.change {
-            let which = chance.below(cluster.nodes.len());
-            let node = &mut cluster.nodes[which];
-            *node = change(&mut chance, node);
-            snapshot.apply_node(&node.meta().name, &node.meta().labels, node.node().unwrap());
-        }
+        (makers.change)(&mut chance, &mut cluster, &mut snapshot);
         let object = (makers.pod)(&mut chance, &format!("p{step}"));
         let mut pod: Pod = object.decode().unwrap();
         let expected = cluster.best(&pod);
@@ -498,6 +514,11 @@ fn the_same_as_the_reference_for_pods_that_are_choosier() {
 #[test]
 fn the_same_as_the_reference_while_nodes_change() {
     (0..80).for_each(|seed| play(&RESTLESS, seed, 30, 5));
+}
+
+#[test]
+fn the_same_as_the_reference_while_nodes_come_and_go() {
+    (0..80).for_each(|seed| play(&ELASTIC, seed, 30, 5));
 }
 
 /// More kinds of pods come than the scheduler keeps in mind at once.
