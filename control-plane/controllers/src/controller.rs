@@ -261,7 +261,7 @@ fn decide(world: &World, key: &Key, now: Moment) -> Outcome {
         Controller::PolicyTypes => policy_types::reconcile(world, &key.object),
         Controller::AccountSecret => account_secret::reconcile(world, &key.object),
         Controller::StorageProtection => storage_protection::reconcile(world, &key.object),
-        Controller::ServiceLb => service_lb::reconcile(world),
+        Controller::ServiceLb => service_lb::reconcile(world, &key.object),
         Controller::IngressDaemon => ingress::daemon::reconcile(world, &key.object),
         Controller::IngressSecrets => ingress::secrets::reconcile(world, &key.object),
         Controller::IngressStatus => ingress::status::reconcile(world),

@@ -24,7 +24,7 @@ use crate::resource::{ObjectRef, Resource};
 use crate::time::Moment;
 use crate::workload::owners::{Workloads, claim, claim_among};
 use crate::workload::revisions::OF_POD;
-use crate::world::{Entry, Transition, World};
+use crate::world::{Transition, World};
 pub use fit::tolerate;
 use set::Set;
 
@@ -56,8 +56,7 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
         return Outcome::default();
     };
     let unselected = nodes.unselected().filter_map(|pod| world.get(pod));
-    let suits = |pod: &Entry| selector.matches(&pod.meta().labels);
-    let pods = claim_among(world, entry, Resource::PODS, unselected, suits);
+    let pods = claim_among(world, entry, selector, Resource::PODS, unselected, |_| true);
     let revisions = claim(world, entry, selector, Resource::CONTROLLER_REVISIONS);
     let settling: Vec<Action> = pods.actions.into_iter().chain(revisions.actions).collect();
     if !settling.is_empty() {

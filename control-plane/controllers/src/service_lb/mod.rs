@@ -12,7 +12,7 @@
 //! balancer's; ours are known by the ports that stand beside them. Nodes do not answer for Services that are left to another proxy, nor
 //! where a master answers, and are not named for them.
 //!
-//! One key serves all Services, since they share the nodes' ports and the pool.
+//! One key serves all Services, since they share the nodes' ports and the pool. A Service's own key only follows its pods from node to node.
 
 mod announcers;
 pub(crate) mod pool;
@@ -63,21 +63,41 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             let addresses = |node| takes_traffic(node).into_iter().flat_map(NodeFacts::all_ips);
             change.before.into_iter().flat_map(addresses).ne(change.after.into_iter().flat_map(addresses))
         }
-        Resource::PODS => {
-            change.before.and_then(serving_on) != change.after.and_then(serving_on) && leads(world, change)
-        }
+        Resource::PODS => return pod_interest(world, change, keys),
         _ => daemon::differs(change) || pool::is_in(change.object),
     };
-    if concerns {
-        keys.insert(Key::new(Controller::ServiceLb, ObjectRef::cluster(Resource::SERVICES, "")));
+    keys.extend(concerns.then(key_of_all));
+}
+
+fn key_of_all() -> Key {
+    Key::new(Controller::ServiceLb, ObjectRef::cluster(Resource::SERVICES, ""))
+}
+
+/// Pods matter to Services that only nodes with endpoints answer for.
+fn pod_interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
+    let nodes = [change.before, change.after].map(|pod| pod.and_then(serving_on));
+    if nodes[0] == nodes[1] {
+        return;
+    }
+    let leads = |one: &&Entry| may_be_balanced(one) && one.object.service().is_some_and(|facts| is_local(&facts.spec));
+    for service in change.sides().flat_map(|pod| world.selecting(Resource::SERVICES, pod)).filter(leads) {
+        if !has_pool(world) {
+            keys.insert(Key::new(Controller::ServiceLb, service.reference.clone()));
+        } else if !keeps_announcer(world, service, nodes[0]) {
+            keys.insert(key_of_all());
+        }
     }
 }
 
-/// Whether the pod may be behind a Service that only nodes with endpoints answer for.
-fn leads(world: &World, change: &Transition<'_>) -> bool {
-    let mut services = change.sides().flat_map(|pod| world.selecting(Resource::SERVICES, pod));
-    services
-        .any(|service| may_be_balanced(service) && service.object.service().is_some_and(|facts| is_local(&facts.spec)))
+/// Whether a node answers for a Service and will go on, when a pod comes anywhere or leaves the node `left`.
+fn keeps_announcer(world: &World, service: &Entry, left: Option<&str>) -> bool {
+    let Some(by) = service.meta().annotations.get(ANNOUNCED_BY).filter(|by| left != Some(by.as_str())) else {
+        return false;
+    };
+    let is_of_ipv6 = |address: &str| Family::of_text(address) == Family::V6;
+    let points = service.object.service().into_iter().flat_map(|facts| &facts.ingress);
+    let needs_ipv6 = points.filter_map(|point| point.ip.as_deref()).any(is_of_ipv6);
+    !needs_ipv6 || world.node(by).is_some_and(|node| node.internal_ips().any(is_of_ipv6))
 }
 
 /// Whether it has the type or the addresses of a load balancer, or a node that answered for them.
@@ -116,10 +136,13 @@ pub(crate) fn has_pool(world: &World) -> bool {
     Pool::of(world).is_some()
 }
 
-pub(crate) fn reconcile(world: &World) -> Outcome {
+pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
+    let only = Some(object).filter(|object| !object.name.is_empty());
     match Pool::of(world) {
+        // The pool has come since, and with it a look at all.
+        Some(_) if only.is_some() => Outcome::default(),
         Some((map, pool)) => Outcome::of(pool.complaints(map, COMPONENT).chain(from_pool(world, &pool)).collect()),
-        None => from_nodes(world),
+        None => from_nodes(world, only),
     }
 }
 
@@ -155,7 +178,7 @@ fn give(world: &World, pool: &Pool, services: &[Claimant<'_>]) -> Vec<Vec<Result
 /// What of the pool is none of ours to give: the nodes' own addresses, and those of Services that others have given.
 fn taken(world: &World) -> BTreeSet<IpAddr> {
     let nodes = world.all(Resource::NODES).filter_map(|node| node.facts.node()).flat_map(NodeFacts::all_ips);
-    let services = world.all(Resource::SERVICES).filter_map(|entry| entry.object.service());
+    let services = world.balanced_services().filter_map(|entry| entry.object.service());
     let others = services.filter(|service| !is_ours(&service.spec, &service.ingress));
     let others = others.flat_map(|service| &service.ingress).filter_map(|point| point.ip.as_deref());
     nodes.chain(others).filter_map(|address| address.parse().ok()).collect()
@@ -219,9 +242,9 @@ fn no_address(entry: &Entry, why: &str) -> Action {
 }
 
 /// Each Service gets the addresses of the nodes, if nobody else has its ports there.
-fn from_nodes(world: &World) -> Outcome {
+fn from_nodes(world: &World, only: Option<&ObjectRef>) -> Outcome {
     let (mut actions, mut settled) = (Vec::new(), 0);
-    for claimant in claimants(world) {
+    for claimant in claimants(world).into_iter().filter(|one| only.is_none_or(|only| one.entry.reference == *only)) {
         let Claimant { entry, service: Some(service), ports, lost } = &claimant else { continue };
         let wanted = match lost.first() {
             Some((port, owner)) => {
@@ -289,8 +312,7 @@ fn age(one: &Claimant<'_>) -> (Option<String>, ObjectRef) {
 
 /// The Services that are ours to give addresses, or were.
 fn services(world: &World) -> impl Iterator<Item = Claimant<'_>> {
-    let services = world.all(Resource::SERVICES).filter(|entry| may_be_balanced(entry) && !entry.is_deleting());
-    services.filter_map(claimant)
+    world.balanced_services().filter(|entry| !entry.is_deleting()).filter_map(claimant)
 }
 
 /// A Service that is ours to give addresses, or was.
@@ -312,15 +334,17 @@ pub(crate) fn ports(spec: &ServiceSpec) -> Vec<Port> {
 }
 
 fn points(world: &World, service: &Entry, spec: &ServiceSpec, ports: &[Port]) -> Vec<LoadBalancerIngress> {
-    let is_local = is_local(spec);
-    let serving: BTreeSet<&str> =
-        world.pods_of(&service.reference).filter(|_| is_local).filter_map(serving_on).collect();
-    let nodes = world.all(Resource::NODES).filter(|node| !is_local || serving.contains(&*node.reference.name));
+    let nodes: Vec<&Entry> = if is_local(spec) {
+        let serving: BTreeSet<&str> = world.pods_of(&service.reference).filter_map(serving_on).collect();
+        serving.into_iter().filter_map(|name| world.get(&ObjectRef::cluster(Resource::NODES, name))).collect()
+    } else {
+        world.all(Resource::NODES).collect()
+    };
     let masters = masters_at(world, ports).map(|(_, addresses)| addresses).unwrap_or_default();
     let families = families(spec);
     // Nodes behind one router may be known by its address.
     let (mut points, mut known) = (Vec::new(), BTreeSet::new());
-    for node in nodes.filter_map(takes_traffic) {
+    for node in nodes.into_iter().filter_map(takes_traffic) {
         let is_masters = |family: Family| {
             node.internal_ips().any(|address| Family::of_text(address) == family && masters.contains(address))
         };

@@ -26,7 +26,7 @@ use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::time::Moment;
-use crate::workload::owners::{Workloads, claim, claim_if};
+use crate::workload::owners::{Workloads, claim, claim_among, controlled};
 use crate::workload::revisions::Revision;
 use crate::world::{Entry, Transition, World};
 pub(crate) use identity::POD_NAME;
@@ -60,10 +60,8 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outcome {
     let Some(entry) = world.get(object) else { return Outcome::default() };
     let Some(selector) = entry.facts.selector() else { return Outcome::default() };
-    let is_own = |pod: &Entry| {
-        selector.matches(&pod.meta().labels) && identity::ordinal(&object.name, &pod.reference.name).is_some()
-    };
-    let pods = claim_if(world, entry, Resource::PODS, is_own);
+    let is_own = |pod: &Entry| identity::ordinal(&object.name, &pod.reference.name).is_some();
+    let pods = claim_among(world, entry, selector, Resource::PODS, controlled(world, entry, Resource::PODS), is_own);
     let revisions = claim(world, entry, selector, Resource::CONTROLLER_REVISIONS);
     let settling: Vec<Action> = pods.actions.into_iter().chain(revisions.actions).collect();
     if !settling.is_empty() {

@@ -62,30 +62,21 @@ pub(crate) fn claim<'a>(
     selector: &LabelSelector,
     resource: Resource,
 ) -> ClaimedObjects<'a> {
-    claim_if(world, owner, resource, |entry| selector.matches(&entry.meta().labels))
+    claim_among(world, owner, selector, resource, controlled(world, owner, resource), |_| true)
 }
 
-/// The same for owners that go by more than a selector.
-pub(crate) fn claim_if<'a>(
-    world: &'a World,
-    owner: &Entry,
-    resource: Resource,
-    suits: impl Fn(&Entry) -> bool,
-) -> ClaimedObjects<'a> {
-    claim_among(world, owner, resource, controlled(world, owner, resource), suits)
-}
-
-/// The same for an owner that needs a look at only some of those that it controls.
+/// The same for an owner that needs a look at only some of those that it controls, or goes by more than its selector.
 pub(crate) fn claim_among<'a>(
     world: &'a World,
     owner: &Entry,
+    selector: &LabelSelector,
     resource: Resource,
     controlled: impl Iterator<Item = &'a Entry>,
     suits: impl Fn(&Entry) -> bool,
 ) -> ClaimedObjects<'a> {
     let mut claimed = ClaimedObjects { owned: Vec::new(), adopted: BTreeSet::new(), actions: Vec::new() };
     for entry in controlled {
-        if suits(entry) {
+        if selector.matches(&entry.meta().labels) && suits(entry) {
             claimed.owned.push(entry);
         } else if !owner.is_deleting() && !entry.is_deleting() {
             claimed.actions.push(release(entry, owner));
@@ -94,7 +85,7 @@ pub(crate) fn claim_among<'a>(
     if owner.is_deleting() {
         return claimed;
     }
-    for entry in world.orphans(resource, &owner.reference.namespace) {
+    for entry in world.orphans_selected(resource, &owner.reference.namespace, selector) {
         if !entry.is_deleting() && is_live(entry) && suits(entry) {
             claimed.actions.push(adopt(entry, owner));
             claimed.adopted.insert(&entry.reference);

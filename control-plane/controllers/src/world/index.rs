@@ -15,13 +15,11 @@ use super::facts::Facts;
 use super::labels::Labels;
 use super::storage::IndexKey;
 use crate::resource::{ObjectRef, Resource};
-use crate::workload::owners::are_adopted;
 
 #[derive(Default)]
 pub(super) struct Index {
     uids: BTreeMap<Box<str>, Arc<Entry>>,
     dependents: Buckets<String>,
-    orphans: Buckets<(Resource, Arc<str>)>,
     pods_on: Buckets<Arc<str>>,
     pub(super) labels: Labels,
     ready_nodes: usize,
@@ -32,13 +30,9 @@ pub(super) struct Index {
 
 impl Index {
     pub(super) fn insert(&mut self, entry: &Arc<Entry>) {
-        let reference = &entry.reference;
         self.uids.insert(entry.meta().uid.as_str().into(), entry.clone());
         for owner in &entry.meta().owner_references {
             add(&mut self.dependents, owner.uid.clone(), entry);
-        }
-        if is_orphan(entry) {
-            add(&mut self.orphans, (reference.resource, reference.namespace.clone()), entry);
         }
         IndexKey::of(entry).into_iter().for_each(|key| add(&mut self.by_key, key, entry));
         self.labels.insert(entry);
@@ -59,9 +53,6 @@ impl Index {
         self.uids.remove(entry.meta().uid.as_str());
         for owner in &entry.meta().owner_references {
             take(&mut self.dependents, &owner.uid, reference);
-        }
-        if is_orphan(entry) {
-            take(&mut self.orphans, &(reference.resource, reference.namespace.clone()), reference);
         }
         IndexKey::of(entry).iter().for_each(|key| take(&mut self.by_key, key, reference));
         self.labels.remove(entry);
@@ -108,14 +99,6 @@ impl Index {
         entries_of(self.dependents.get(uid), resource)
     }
 
-    pub(super) fn orphans<'a>(
-        &'a self,
-        resource: Resource,
-        namespace: &Arc<str>,
-    ) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        entries(self.orphans.get(&(resource, namespace.clone())))
-    }
-
     pub(super) fn pods_on<'a>(&'a self, node: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
         entries(self.pods_on.get(node))
     }
@@ -148,9 +131,4 @@ impl Index {
 
 fn is_ready(node: &Object) -> bool {
     node.node().is_some_and(|facts| facts.readiness == Readiness::Ready)
-}
-
-/// Whether a controller might adopt it.
-fn is_orphan(entry: &Entry) -> bool {
-    are_adopted(entry.reference.resource) && entry.controller_uid().is_none()
 }

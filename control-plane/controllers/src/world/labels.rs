@@ -12,6 +12,7 @@ use xebec_api::selectors::{LabelSelector, Operator};
 use super::Entry;
 use super::buckets::{Buckets, add, entries, take};
 use crate::resource::Resource;
+use crate::workload::owners::are_adopted;
 
 /// A label in a namespace, as a number. Two that share one only mean more to look at.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,12 +29,18 @@ impl Label {
     fn all_of(entry: &Entry) -> impl Iterator<Item = Label> {
         entry.meta().labels.iter().map(|label| Label::new(&entry.reference.namespace, Some(label)))
     }
+
+    fn all_and_any_of(entry: &Entry) -> impl Iterator<Item = Label> {
+        Label::all_of(entry).chain([Label::new(&entry.reference.namespace, None)])
+    }
 }
 
 /// See the module's documentation.
 #[derive(Default)]
 pub(super) struct Labels {
     pods: Buckets<Label>,
+    /// What a workload might adopt, also under any labels at all.
+    orphans: BTreeMap<Resource, Buckets<Label>>,
     /// Each under the labels of one of its requirements.
     selecting: BTreeMap<Resource, Buckets<Label>>,
 }
@@ -43,6 +50,10 @@ impl Labels {
         let reference = &entry.reference;
         if reference.resource == Resource::PODS {
             Label::all_of(entry).for_each(|label| add(&mut self.pods, label, entry));
+        }
+        if is_orphan(entry) {
+            let orphans = self.orphans.entry(reference.resource).or_default();
+            Label::all_and_any_of(entry).for_each(|label| add(orphans, label, entry));
         }
         let Some(selector) = entry.facts.any_selector() else { return };
         let buckets = self.selecting.entry(reference.resource).or_default();
@@ -56,6 +67,9 @@ impl Labels {
         if reference.resource == Resource::PODS {
             Label::all_of(entry).for_each(|label| take(&mut self.pods, &label, reference));
         }
+        if let Some(orphans) = self.orphans.get_mut(&reference.resource).filter(|_| is_orphan(entry)) {
+            Label::all_and_any_of(entry).for_each(|label| take(orphans, &label, reference));
+        }
         let Some(selector) = entry.facts.any_selector() else { return };
         let Some(buckets) = self.selecting.get_mut(&reference.resource) else { return };
         let labels = required(&reference.namespace, selector).flatten().chain([Label::new(&reference.namespace, None)]);
@@ -64,10 +78,17 @@ impl Labels {
 
     /// The objects of a resource that may select this one.
     pub(super) fn selecting<'a>(&'a self, resource: Resource, entry: &'a Entry) -> impl Iterator<Item = &'a Entry> {
-        self.selecting.get(&resource).into_iter().flat_map(move |buckets| {
-            let labels = Label::all_of(entry).chain([Label::new(&entry.reference.namespace, None)]);
-            labels.flat_map(|label| entries(buckets.get(&label)))
-        })
+        let buckets = self.selecting.get(&resource).into_iter();
+        buckets.flat_map(move |buckets| Label::all_and_any_of(entry).flat_map(|label| entries(buckets.get(&label))))
+    }
+
+    /// The objects of a resource that nothing controls, and that a selector may mean. `None`: all of the namespace.
+    pub(super) fn orphans(&self, resource: Resource, namespace: &str, selector: Option<&LabelSelector>) -> Vec<&Entry> {
+        let Some(buckets) = self.orphans.get(&resource) else { return Vec::new() };
+        let labels = selector.and_then(|selector| rarest(buckets, namespace, selector));
+        let labels = labels.unwrap_or_else(|| BTreeSet::from([Label::new(namespace, None)]));
+        let found = labels.iter().flat_map(|label| entries(buckets.get(label)));
+        found.filter(|entry| &*entry.reference.namespace == namespace).collect()
     }
 
     /// The pods that a selector may mean. `None`: it names no label that they must have.
@@ -75,6 +96,11 @@ impl Labels {
         let labels = rarest(&self.pods, namespace, selector)?;
         Some(labels.iter().flat_map(|label| entries(self.pods.get(label))).collect())
     }
+}
+
+/// Whether a controller might adopt it.
+fn is_orphan(entry: &Entry) -> bool {
+    are_adopted(entry.reference.resource) && entry.controller_uid().is_none()
 }
 
 /// For each requirement that names them, the labels of which an object must have one.
@@ -130,6 +156,8 @@ mod tests {
         }
         assert_eq!(names(labels.selecting(Resource::SERVICES, &pod(7))), ["s0", "s7"]);
         assert_eq!(names(labels.pods("shop", &LabelSelector::parse(&selector(7)).unwrap()).unwrap()), ["p7"]);
+        let selector = LabelSelector::parse(&selector(7)).unwrap();
+        assert_eq!(names(labels.orphans(Resource::PODS, "shop", Some(&selector))), ["p7"]);
     }
 
     const SELECTORS: [&str; 7] = ["", "a=1", "a=1,b=2", "a in (1,2)", "a,b notin (1)", "!b", "b in (1,2),a=2"];
@@ -167,8 +195,7 @@ mod tests {
                 world.objects.insert(new.reference.clone(), new);
             }
             let selects = |budget: &Entry, pod: &Entry| {
-                let matches = |selector: &LabelSelector| selector.matches(&pod.meta().labels);
-                budget.reference.namespace == pod.reference.namespace && budget.facts.chooser().is_some_and(matches)
+                budget.reference.namespace == pod.reference.namespace && budget.facts.chooses(&pod.meta().labels)
             };
             for pod in world.all(Resource::PODS) {
                 let mut found = names(world.selecting(Resource::BUDGETS, pod));
@@ -177,7 +204,10 @@ mod tests {
             }
             for budget in world.all(Resource::BUDGETS) {
                 let all = world.all(Resource::PODS).filter(|pod| selects(budget, pod));
-                prop_assert_eq!(names(world.pods_of(&budget.reference)), names(all));
+                let all = names(all);
+                prop_assert_eq!(&names(world.pods_of(&budget.reference)), &all);
+                let (namespace, selector) = (&budget.reference.namespace, budget.facts.chooser().unwrap());
+                prop_assert_eq!(names(world.orphans_selected(Resource::PODS, namespace, selector)), all);
             }
         }
     }

@@ -332,7 +332,20 @@ impl World {
 
     /// The objects of a resource in a namespace that nothing controls.
     pub fn orphans<'a>(&'a self, resource: Resource, namespace: &Arc<str>) -> impl Iterator<Item = &'a Entry> {
-        self.index.orphans(resource, namespace)
+        self.index.labels.orphans(resource, namespace, None).into_iter()
+    }
+
+    /// Those of them that a selector means, by name.
+    pub(crate) fn orphans_selected(
+        &self,
+        resource: Resource,
+        namespace: &str,
+        selector: &LabelSelector,
+    ) -> Vec<&Entry> {
+        let mut orphans = self.index.labels.orphans(resource, namespace, Some(selector));
+        orphans.retain(|orphan| selector.matches(&orphan.meta().labels));
+        orphans.sort_by_key(|orphan| &orphan.reference.name);
+        orphans
     }
 
     /// The pods bound to a node.
@@ -363,6 +376,11 @@ impl World {
         pods.retain(|pod| &*pod.reference.namespace == namespace && selector.matches(&pod.meta().labels));
         pods.sort_by_key(|pod| &pod.reference.name);
         pods
+    }
+
+    /// The Services that have the type or the addresses of a load balancer, or a node that answered for them.
+    pub(crate) fn balanced_services(&self) -> impl Iterator<Item = &Entry> {
+        self.index.found_by(&IndexKey::Balanced)
     }
 
     /// The Services, budgets or workloads of a resource whose selectors mean this object.

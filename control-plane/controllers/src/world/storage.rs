@@ -1,8 +1,10 @@
-//! Claims, volumes, attachments and pods by what ties them together; Gateways and routes by what they name; and nodes by their zones.
+//! Claims, volumes, attachments and pods by what ties them together; Gateways and routes by what they name; nodes by their zones; and load
+//! balancers.
 
 use super::facts::Facts;
 use super::{Entry, ZonePlace};
 use crate::resource::{ObjectRef, Resource};
+use crate::service_lb::may_be_balanced;
 
 /// By what they are found.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +27,8 @@ pub(super) enum IndexKey {
     Named(ObjectRef),
     /// Nodes that count here.
     Zone(ZonePlace),
+    /// Services that are load balancers, or were.
+    Balanced,
 }
 
 impl IndexKey {
@@ -55,6 +59,7 @@ impl IndexKey {
             }
             Facts::Gateway(facts) => facts.named(&entry.reference.namespace).into_iter().map(IndexKey::Named).collect(),
             Facts::Node(_) => ZonePlace::of(entry).map(IndexKey::Zone).into_iter().collect(),
+            _ if entry.reference.resource == Resource::SERVICES && may_be_balanced(entry) => vec![IndexKey::Balanced],
             _ => Vec::new(),
         }
     }

@@ -319,3 +319,24 @@ fn whoever_takes_over_finds_a_node_for_an_address_that_is_given() {
     "#]]
     .assert_eq(&actions);
 }
+
+#[test]
+fn a_pod_that_comes_or_goes_has_all_services_looked_at_only_if_its_node_answers_for_one() {
+    let local = with(balanced("web", 80), json!({"spec": {"externalTrafficPolicy": "Local"}}));
+    let mut cluster = Cluster::of(three().into_iter().chain([local]));
+    let woken = |cluster: &mut Cluster| {
+        let keys = cluster.due.iter().filter(|key| key.controller == Controller::ServiceLb);
+        let objects: Vec<ObjectRef> = keys.map(|key| key.object.clone()).collect();
+        cluster.settle();
+        objects
+    };
+    cluster.settle();
+    cluster.create(with(pod("web-a", "web", json!({})), running("n3", "10.42.3.1"))).unwrap();
+    assert_eq!(woken(&mut cluster), [service_named("web")]);
+    cluster.create(pool("192.0.2.100/31")).unwrap();
+    cluster.settle();
+    cluster.create(with(pod("web-b", "web", json!({})), running("n1", "10.42.1.1"))).unwrap();
+    assert_eq!((woken(&mut cluster), announcer(&cluster, "web")), (Vec::new(), "n3".to_owned()));
+    cluster.remove(&ObjectRef::new(Resource::PODS, "default", "web-a"));
+    assert_eq!((woken(&mut cluster), announcer(&cluster, "web")), (vec![all()], "n1".to_owned()));
+}

@@ -3,7 +3,7 @@
 //! The controller judges a group by one of its nodes. So a change of a pod or a node costs the same among ten nodes as among ten thousand;
 //! only a set that is new, or asks for other nodes, looks at all.
 
-use std::collections::{BTreeMap, BTreeSet, btree_set};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,21 +76,44 @@ impl Likeness {
     }
 }
 
-/// A node in its group: since when its pod is ready, and its name.
-type Member = (Option<Timestamp>, Arc<str>);
+/// The second since which a pod is ready, if it is.
+type ReadySince = Option<Timestamp>;
+/// A node in its group.
+type Member = (ReadySince, Arc<str>);
+
+/// The nodes of a group. Those whose pods are new are counted by the second, not one by one.
+#[derive(Debug, Default, PartialEq)]
+struct Members {
+    names: BTreeMap<ReadySince, BTreeSet<Arc<str>>>,
+    size: usize,
+}
+
+impl Members {
+    fn insert(&mut self, (since, name): Member) {
+        self.size += usize::from(self.names.entry(since).or_default().insert(name));
+    }
+
+    fn remove(&mut self, (since, name): &Member) {
+        let Some(names) = self.names.get_mut(since) else { return };
+        self.size -= usize::from(names.remove(name));
+        if names.is_empty() {
+            self.names.remove(since);
+        }
+    }
+}
 
 /// Nodes that are alike, those first whose pods have been ready for longest.
 pub(crate) struct NodeGroup<'a> {
     pub(crate) first: DaemonNode<'a>,
     pub(crate) size: usize,
-    members: btree_set::Range<'a, Member>,
+    members: btree_map::Range<'a, ReadySince, BTreeSet<Arc<str>>>,
     of: &'a DaemonNodes,
 }
 
 impl<'a> NodeGroup<'a> {
     pub(crate) fn nodes(&self) -> impl Iterator<Item = DaemonNode<'a>> + use<'a> {
         let of = self.of;
-        self.members.clone().filter_map(move |(_, name)| of.node(name))
+        self.members.clone().flat_map(|(_, names)| names).filter_map(move |name| of.node(name))
     }
 }
 
@@ -99,7 +122,7 @@ pub(crate) struct DaemonNodes {
     demand: Demand,
     selector: LabelSelector,
     nodes: BTreeMap<Arc<str>, (Fit, Vec<Arc<Entry>>)>,
-    groups: BTreeMap<Likeness, BTreeSet<Member>>,
+    groups: BTreeMap<Likeness, Members>,
     unselected: BTreeSet<ObjectRef>,
 }
 
@@ -120,14 +143,14 @@ impl DaemonNodes {
     /// Nodes whose pods have been ready for less than `min_ready` are in groups of their own.
     pub(crate) fn groups<'a>(&'a self, min_ready: Duration, now: Moment) -> Vec<NodeGroup<'a>> {
         let recent = now.wall.checked_sub(min_ready.saturating_sub(Duration::from_nanos(1))).ok();
-        let recent: Member = (recent.or(Some(Timestamp::MIN)), "".into());
+        let recent = recent.or(Some(Timestamp::MIN));
         let parts = self.groups.values().flat_map(|members| {
-            let (earlier, later) = (members.range(..&recent), members.range(&recent..));
-            let count = later.clone().count();
-            [(earlier, members.len() - count), (later, count)]
+            let (earlier, later) = (members.names.range(..recent), members.names.range(recent..));
+            let count: usize = later.clone().map(|(_, names)| names.len()).sum();
+            [(earlier, members.size - count), (later, count)]
         });
-        let group = |(members, size): (btree_set::Range<'a, Member>, _)| {
-            Some(NodeGroup { first: self.node(&members.clone().next()?.1)?, size, members, of: self })
+        let group = |(members, size): (btree_map::Range<'a, _, BTreeSet<Arc<str>>>, _)| {
+            Some(NodeGroup { first: self.node(members.clone().next()?.1.first()?)?, size, members, of: self })
         };
         parts.filter_map(group).collect()
     }
@@ -155,10 +178,11 @@ impl DaemonNodes {
     fn edit(&mut self, world: &World, name: &str, change: impl FnOnce(&mut Vec<Arc<Entry>>)) {
         if let Some((likeness, member)) = self.node(name).and_then(DaemonNode::place)
             && let Some(group) = self.groups.get_mut(&likeness)
-            && group.remove(&member)
-            && group.is_empty()
         {
-            self.groups.remove(&likeness);
+            group.remove(&member);
+            if group.size == 0 {
+                self.groups.remove(&likeness);
+            }
         }
         let mut pods = self.nodes.remove(name).map(|(_, pods)| pods).unwrap_or_default();
         change(&mut pods);
