@@ -361,7 +361,7 @@ async fn watch_health(
         current.extend(encryption.borrow().iter().map(|state| encryption_condition(state, &last, now())));
         last = current;
         node.uplink.conditions(&last);
-        let measured = round.is_multiple_of(USAGE).then(|| meter.measure(&pods, now()));
+        let measured = (round.is_multiple_of(USAGE) || meter.is_awaited()).then(|| meter.measure(&pods, now()));
         if let Some(usage) = measured.flatten() {
             node.uplink.usage(NodeUsage { images: Some(node.images.traffic().told()), ..usage });
         }

@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::config::Config;
+use super::config::{Config, Match};
 use super::core::{Arrival, Core, Dispatch, Grant};
 use super::metrics::FairnessMetrics;
 use super::queues::Ticket;
@@ -61,6 +61,12 @@ pub struct Classification {
     pub priority_level: String,
 }
 
+impl Classification {
+    fn of(found: &Match<'_>) -> Classification {
+        Classification { flow_schema: found.schema.uid.clone(), priority_level: found.level.uid.clone() }
+    }
+}
+
 /// Not let through.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RejectedRequest {
@@ -99,6 +105,12 @@ impl Fairness {
         wake(&self.inner, dispatched);
     }
 
+    /// Which objects a request that takes no seat would go by.
+    pub fn classify(&self, user: &User, request: &RequestInfo) -> Classification {
+        let config = self.inner.config.load();
+        config.find(user, request).map(|found| Classification::of(&found)).unwrap_or_default()
+    }
+
     /// Waits for `seats` seats, but not for long. Dropping the future gives the place in the queue up.
     pub async fn enter(
         &self,
@@ -110,7 +122,7 @@ impl Fairness {
         let Some(found) = config.find(user, request) else {
             return Err(RejectedRequest { by: Classification::default(), reason: "no-schema" });
         };
-        let by = Classification { flow_schema: found.schema.uid.clone(), priority_level: found.level.uid.clone() };
+        let by = Classification::of(&found);
         let (level, schema) = (&found.level.name, &found.schema.name);
         match self.seat(level, found.flow, seats).await {
             Ok(seat) => {

@@ -80,10 +80,14 @@ pub(super) fn subject(common_name: &str, organization: Option<&str>) -> Distingu
 }
 
 pub(super) fn lifetime(now: Timestamp, life: SignedDuration) -> CertificateParams {
+    backdated(now, BACKDATED, life)
+}
+
+pub(super) fn backdated(now: Timestamp, by: SignedDuration, life: SignedDuration) -> CertificateParams {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let at = |time: Timestamp| epoch + std::time::Duration::from_secs(time.as_second().max(0).unsigned_abs());
     let mut params = CertificateParams::default();
-    params.not_before = at(now.checked_sub(BACKDATED).unwrap_or(now));
+    params.not_before = at(now.checked_sub(by).unwrap_or(now));
     params.not_after = at(now.checked_add(life).unwrap_or(Timestamp::MAX));
     params
 }

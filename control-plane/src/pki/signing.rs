@@ -20,7 +20,7 @@ use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::{FromDer, X509CertificationRequest};
 use xebec_proto::join::{MASTERS_GROUP, NODES_GROUP};
 
-use super::leaf::{LEAF_LIFE, lifetime};
+use super::leaf::{LEAF_LIFE, backdated};
 use crate::authn::certificate::{KeyHash, key_hash};
 use crate::authn::user::MASTERS;
 
@@ -28,6 +28,8 @@ use crate::authn::user::MASTERS;
 const DOMAIN: &str = "kubernetes.io/";
 /// Anything shorter is renewed all the time.
 const LEAST_LIFE: SignedDuration = SignedDuration::from_mins(10);
+/// As in Kubernetes: clients renew by a share of the whole validity, which for a short one is then not over already.
+const BACKDATED: SignedDuration = SignedDuration::from_mins(5);
 /// A request with many names is still small.
 const MAX_REQUEST: usize = 64 * 1024;
 
@@ -268,7 +270,7 @@ fn check_usages(asked: &SigningRequest<'_>) -> Result<(), SigningError> {
 fn params(asked: &SigningRequest<'_>, subject: &Subject, names: Vec<SanType>, now: Timestamp) -> CertificateParams {
     let wanted = asked.expiration_seconds.map(SignedDuration::from_secs);
     let life = wanted.unwrap_or(LEAF_LIFE).clamp(LEAST_LIFE, LEAF_LIFE);
-    let mut params = lifetime(now, life);
+    let mut params = backdated(now, BACKDATED, life);
     let mut distinguished = DistinguishedName::new();
     for organization in &subject.organizations {
         distinguished.push(DnType::OrganizationName, organization.as_str());

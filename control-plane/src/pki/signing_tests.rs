@@ -58,6 +58,8 @@ fn a_caller_gets_a_certificate_in_the_name_that_was_asked_for() {
     assert_eq!(certificate.key, signable.key_hash);
     let life = certificate.not_after.duration_since(Timestamp::now());
     assert!((3500..=3600).contains(&life.as_secs()), "{life}");
+    let (params, _) = signable.parts();
+    assert_eq!((params.not_after - params.not_before).whole_minutes(), 65);
 }
 
 #[test]

@@ -43,7 +43,6 @@ impl Registry {
         options: &WriteOptions,
     ) -> Result<Stored, Status> {
         decode::envelope(target, &mut body)?;
-        refuse_version(&body)?;
         let mut target = target.clone();
         target.name = value::text(&body, "/metadata/name").unwrap_or_default().to_owned();
         options.check_manager("CreateOptions")?;
@@ -91,6 +90,10 @@ impl Registry {
         self.await_others(&context, &mut draft).await?;
         self.await_counted(target).await;
         let object = self.pass_create(&context, draft).await?;
+        // Who may not create it hears that first, as in Kubernetes.
+        if ownership != Ownership::Applied {
+            refuse_version(body)?;
+        }
         let created = Versions { old: None, new: Some(&object) };
         if options.dry_run {
             self.read_barrier(cx.deadline).await?;

@@ -89,7 +89,8 @@ impl FlowControl {
         };
         let takes_turns = class == Class::Request || info.verb == "watch";
         let Some(user) = user.filter(|_| takes_turns) else {
-            return Ok(FlowPermit { permit, by: Classification::default() });
+            let by = user.filter(|_| class == Class::Probe).map(|user| self.fairness.classify(user, info));
+            return Ok(FlowPermit { permit, by: by.unwrap_or_default() });
         };
         match self.fairness.enter(user, info, self.seats(info)).await {
             Ok(admitted) => Ok(FlowPermit { permit: permit.with_seat(admitted.seat), by: admitted.by }),

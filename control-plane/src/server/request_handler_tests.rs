@@ -151,6 +151,8 @@ async fn above_the_bound_callers_are_told_to_come_back() {
     assert_eq!(refused.headers()["x-kubernetes-pf-prioritylevel-uid"], "level-uid");
     check(&handler, Request::builder().uri("/api/v1/namespaces/a/pods/b/log"), user(), 200).await;
     check(&handler, Request::builder().method("POST").uri("/api/v1/namespaces/a/pods?watch=1"), user(), 429).await;
+    let version = check(&handler, Request::builder().uri("/version"), user(), 200).await;
+    assert_eq!(version.headers()["x-kubernetes-pf-flowschema-uid"], "schema-uid", "though it does not wait");
     drop(held);
     let answer = check(&handler, Request::builder().uri("/api"), user(), 200).await;
     assert_eq!(answer.headers()["x-kubernetes-pf-flowschema-uid"], "schema-uid");

@@ -25,10 +25,13 @@ pub(super) struct Details<'a> {
 }
 
 impl Details<'_> {
+    pub(super) fn are_wanted(node: &Node) -> bool {
+        node.uplink.wanted_usage().borrow().details(Instant::now())
+    }
+
     /// Nothing if no master wants any.
     pub(super) fn wanted(node: &Node) -> Option<Details<'_>> {
-        let wanted = *node.uplink.wanted_usage().borrow();
-        wanted.details(Instant::now()).then(|| {
+        Details::are_wanted(node).then(|| {
             let partitions = std::fs::read_to_string("/proc/partitions").unwrap_or_default();
             Details { cgroups: &node.cgroups, disks: partitions.lines().filter_map(disk).collect() }
         })

@@ -28,6 +28,7 @@ pub struct UsageMeter {
     node: Arc<Node>,
     volumes: VolumeMeter,
     last: CpuSamples,
+    was_detailed: bool,
     file_systems: OnceLock<Vec<FileSystem>>,
 }
 
@@ -37,7 +38,12 @@ type CpuSamples = BTreeMap<String, (Moment, u64)>;
 impl UsageMeter {
     /// A meter that has not looked yet.
     pub fn new(node: Arc<Node>, volumes: VolumeMeter) -> UsageMeter {
-        UsageMeter { node, volumes, last: BTreeMap::new(), file_systems: OnceLock::new() }
+        UsageMeter { node, volumes, last: BTreeMap::new(), was_detailed: false, file_systems: OnceLock::new() }
+    }
+
+    /// Whether a master waits for details that the last look did not have.
+    pub fn is_awaited(&self) -> bool {
+        !self.was_detailed && Details::are_wanted(&self.node)
     }
 
     /// What is used now; nothing the first time.
@@ -56,7 +62,7 @@ impl UsageMeter {
             let file_systems = self.file_systems.get_or_init(|| FileSystem::all(&self.node.config.data_dir));
             Box::new(details.of_node(known, started_at_ms(&stat), file_systems))
         });
-        self.last = look.seen;
+        (self.last, self.was_detailed) = (look.seen, details.is_some());
         Some(NodeUsage {
             cpu_nanocores: cpu_nanocores?,
             memory_bytes: bytes("MemTotal:").saturating_sub(bytes("MemAvailable:")),

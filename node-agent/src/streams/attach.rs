@@ -24,6 +24,8 @@ use crate::steps::start::fifo;
 
 /// A container that ends so soon after a client has come was ending already: its last words may lie before.
 const ENDING: Duration = Duration::from_secs(5);
+/// A client whose input has ended hears so long what the container answers.
+const LAST_ANSWER: Duration = Duration::from_secs(1);
 const LOST: &str = "the container says more than the client takes: output was lost";
 
 pub(super) async fn serve(
@@ -52,7 +54,10 @@ pub(super) async fn serve(
     let has_said = || std::fs::metadata(node.logs.path(&log)).is_ok_and(|file| file.len() > 0);
     match Process::open(&pod, container, attempt, id) {
         Ok(process) => tokio::select! {
-            gone = feed(process, wanted.stdin, input) => Err(gone),
+            fed = feed(process, wanted.stdin, input) => {
+                fed?;
+                client.send(Frame::End(true)).await
+            }
             () = client.gone() => Err(ClientGone),
             answered = answer(output, client, ENDING) => match answered? {
                 End::Missed if has_said() => client.fail(&over()).await,
@@ -107,16 +112,20 @@ impl Process {
     }
 }
 
-/// Ends only when the client has gone.
-async fn feed(mut process: Process, has_input: bool, mut input: mpsc::Receiver<StreamFrame>) -> ClientGone {
+/// Ends when the client has gone, or is to: as with kubelets, when its input ends and that of the container stays open.
+async fn feed(mut process: Process, has_input: bool, mut input: mpsc::Receiver<StreamFrame>) -> Result<(), ClientGone> {
     while let Some(frame) = input.recv().await {
         let is_for_it = |frame: &Frame| has_input || matches!(frame, Frame::Resize(_));
         let Some(frame) = frame.frame.filter(is_for_it) else { continue };
+        if matches!(frame, Frame::StdinClosed(_)) && !process.once && process.stdin.is_some() {
+            tokio::time::sleep(LAST_ANSWER).await;
+            return Ok(());
+        }
         if let Err(error) = process.take(frame).await {
             tracing::debug!(error = chain(&error), "a container was not told what it was sent");
         }
     }
-    ClientGone
+    Err(ClientGone)
 }
 
 /// How an attachment ended.

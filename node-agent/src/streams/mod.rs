@@ -21,8 +21,9 @@ use crate::link::{StreamConnection, StreamDialer};
 use crate::node::Node;
 use crate::pods::{PodView, Pods};
 
-/// Streams open at the same time; more are refused, for each holds pipes and memory.
-const MOST: usize = 128;
+/// Streams open at the same time; more are refused, for each holds pipes and memory. Several for each pod of a full node, and fewer
+/// than the connection to a master may carry.
+const MOST: usize = 768;
 /// A client that does not take a frame for so long is gone.
 const STUCK: Duration = Duration::from_secs(60);
 

@@ -32,6 +32,7 @@ async fn every_refusal_names_code_reason_and_field_and_stores_nothing() {
         ("configmaps", "a", json!({"metadata": {"resourceVersion": "4"}}), 400, Reason::BadRequest, ""),
         ("configmaps", "a", json!({"metadata": {"namespace": "other"}}), 400, Reason::BadRequest, ""),
         ("pods", "a", json!({"spec": {}}), 422, Reason::Invalid, "spec.containers"),
+        ("pods", "a", json!({"metadata": {"resourceVersion": "4"}}), 422, Reason::Invalid, "spec.containers"),
         ("pods", "a", unknown_field, 400, Reason::BadRequest, ""),
         ("pods", "a", wrong_type, 400, Reason::BadRequest, ""),
     ];

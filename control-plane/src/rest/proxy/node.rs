@@ -12,10 +12,12 @@ use std::time::Duration;
 
 use axum::response::Response;
 use http::{Method, StatusCode};
+use jiff::Timestamp;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use xebec_api::value::{number, text};
 use xebec_api::{Reason, Status, kinds};
-use xebec_proto::v1::{LogStream, OpenStream, UsageWanted, open_stream};
+use xebec_proto::v1::{LogStream, NodeUsage, OpenStream, UsageWanted, open_stream};
 
 use super::destination::Destination;
 use crate::authz::Attributes;
@@ -27,6 +29,9 @@ use summary::Summary;
 
 /// The port of a kubelet, by which clients may name a node.
 const KUBELET: &str = "10250";
+/// An agent tells details within a second. Collectors give up after ten.
+const DETAILS_WAIT: Duration = Duration::from_secs(4);
+const DETAILS_LOOK: Duration = Duration::from_millis(200);
 
 /// Whether this is a page of a node that the caller may see without a right to all of them. The rights are those that a kubelet asks for,
 /// so that the published roles of metrics-server and Prometheus are enough.
@@ -75,10 +80,7 @@ pub(super) async fn serve(
     }
     let cache = state.registry.cache();
     let object = cache.get(&kinds::NODE, None, name).ok_or_else(|| Status::not_found(&kinds::NODE, name))?;
-    let used = |wanted: Option<UsageWanted>| {
-        let (usage, age) = (state.nodes)(name, wanted).and_then(|report| report.usage).ok_or_else(|| unheard(name))?;
-        Ok::<_, Status>((usage, state.registry.now() - whole_seconds(age)))
-    };
+    let used = |wanted| used(state, name, wanted);
     match page {
         "healthz" => health(name, (state.nodes)(name, None).as_ref()),
         "pods" => Ok(respond::json_bytes(StatusCode::OK, pods::document(&cache.pods_on_node(name)))),
@@ -89,7 +91,7 @@ pub(super) async fn serve(
         }
         "stats/summary" => {
             let wanted = (!query.flag("only_cpu_and_memory")).then_some(UsageWanted { files: true });
-            let (usage, measured) = used(wanted)?;
+            let (usage, measured) = used(wanted).await?;
             let (node, time) = (object.to_value(), rfc3339(measured));
             let summary = Summary { cache, node: &node, usage: &usage, time };
             Ok(respond::json(StatusCode::OK, &summary.document()))
@@ -100,14 +102,14 @@ pub(super) async fn serve(
             Ok(samples(metrics::agent(name, &cache.pods_on_node(name), &usage.unwrap_or_default())))
         }
         "metrics/resource" => {
-            let (usage, measured) = used(None)?;
+            let (usage, measured) = used(None).await?;
             Ok(samples(metrics::resource(&usage, measured.as_millisecond())))
         }
         "metrics/cadvisor" => {
-            let (usage, measured) = used(Some(UsageWanted { files: false }))?;
+            let (usage, measured) = used(Some(UsageWanted { files: false })).await?;
             Ok(samples(cadvisor::page(cache, &object.to_value(), &usage, measured.as_millisecond())))
         }
-        "metrics/probes" => Ok(samples(metrics::probes(cache, &used(None)?.0))),
+        "metrics/probes" => Ok(samples(metrics::probes(cache, &used(None).await?.0))),
         "metrics/slis" => Ok(samples(metrics::service_levels((state.nodes)(name, None).as_ref()))),
         "logs" => {
             let up = if tail.ends_with('/') { "../" } else { "" };
@@ -119,6 +121,18 @@ pub(super) async fn serve(
             logs::show(state, name, open, cx.deadline).await
         }
         page => Err(Status::new(Reason::NotFound, no_such_page(name, page))),
+    }
+}
+
+/// What the node uses, and when that was measured. Details that it does not measure yet are waited for a moment: readers count on them.
+async fn used(state: &RestState, name: &str, wanted: Option<UsageWanted>) -> Result<(NodeUsage, Timestamp), Status> {
+    let end = Instant::now() + DETAILS_WAIT;
+    loop {
+        let (usage, age) = (state.nodes)(name, wanted).and_then(|report| report.usage).ok_or_else(|| unheard(name))?;
+        if wanted.is_none() || usage.details.is_some() || Instant::now() >= end {
+            return Ok((usage, state.registry.now() - whole_seconds(age)));
+        }
+        tokio::time::sleep(DETAILS_LOOK).await;
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) use keepalive::Keepalive;
 pub(super) use output::Socket;
 
 /// Sessions of this process at once; each holds buffers of a few hundred KiB. One more is refused with 429.
-pub(super) static SESSIONS: Semaphore = Semaphore::const_new(256);
+pub(super) static SESSIONS: Semaphore = Semaphore::const_new(2_048);
 
 /// Whether the subresource is a stream that needs an upgrade.
 pub(super) fn carries(subresource: Subresource) -> bool {

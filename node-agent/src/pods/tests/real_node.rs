@@ -394,34 +394,31 @@ async fn real_pods_with_init_containers_failures_and_terminals() {
     input.send(StreamFrame { frame: Some(Frame::StdinClosed(true)), ..StreamFrame::default() }).await.unwrap();
     assert_eq!(collect(frames).await, ("500000\n".to_owned(), Some(0)));
 
-    attach_to_a_reader(&mut stage).await;
+    attach_to_a_reader(&mut stage, "reader", true).await;
+    attach_to_a_reader(&mut stage, "listener", false).await;
 
     stage.synced(&[]).await;
-    for uid in ["job", "missing", "greedy", "host", "reader"] {
+    for uid in ["job", "missing", "greedy", "host", "reader", "listener"] {
         stage.until_gone(uid).await;
     }
     machine.end(stage).await;
 }
 
-/// It answers without ending a line, and ends with its input.
-async fn attach_to_a_reader(stage: &mut Stage) {
-    let script = "read word; printf 'heard %s' $word; cat > /dev/null";
-    stage
-        .assign(&pod(
-            "reader",
-            &json!({"containers": [{"name": "main", "image": IMAGE, "stdin": true, "stdinOnce": true,
-            "command": ["sh", "-c", script]}], "restartPolicy": "Never"}),
-        ))
-        .await;
-    stage.until("reader", "it runs", |observed| observed.any_running()).await;
-    let (input, mut frames) = stage.stream(open("reader", Kind::Attach(AttachStream { stdin: true, tty: false })));
+/// It answers without ending a line. Its client goes when that has no more to say; it ends then too if it takes input only `once`.
+async fn attach_to_a_reader(stage: &mut Stage, uid: &str, once: bool) {
+    let mut main = shell("read word; printf 'heard %s' $word; cat > /dev/null");
+    (main["stdin"], main["stdinOnce"]) = (json!(true), json!(once));
+    let spec = json!({"containers": [main], "restartPolicy": "Never", "terminationGracePeriodSeconds": 0});
+    stage.assign(&pod(uid, &spec)).await;
+    stage.until(uid, "it runs", |observed| observed.any_running()).await;
+    let (input, mut frames) = stage.stream(open(uid, Kind::Attach(AttachStream { stdin: true, tty: false })));
     let send = |frame| input.send(StreamFrame { frame: Some(frame), ..StreamFrame::default() });
     send(Frame::Stdin("hello\n".into())).await.unwrap();
     let heard = next(&mut frames).await.unwrap().frame;
     assert_eq!(heard, Some(Frame::Stdout("heard hello".into())));
     send(Frame::StdinClosed(true)).await.unwrap();
     assert_eq!(next(&mut frames).await.unwrap().frame, Some(Frame::End(true)));
-    stage.until("reader", "it ended", |observed| observed.container("main").exit().is_some()).await;
+    stage.until(uid, "it ends or stays", |observed| observed.container("main").exit().is_some() == once).await;
 }
 
 /// What a file of a cgroup says: of the one hierarchy, or of a hierarchy of version 1.
