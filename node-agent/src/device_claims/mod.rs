@@ -51,6 +51,16 @@ pub enum DeviceClaimError {
     /// There is no driver of this name.
     #[error("DRA driver {0} is not registered")]
     Unregistered(String),
+    /// A pod that was deleted by force may still use the same devices.
+    #[error(
+        "old ResourceClaim with same name {claim} and different UID {uid} still exists (was its pod deleted by force?)"
+    )]
+    Predecessor {
+        /// The name of both.
+        claim: String,
+        /// Of the earlier one.
+        uid: String,
+    },
     /// A driver does not answer as it should.
     #[error(transparent)]
     Call(#[from] CallError),
@@ -132,6 +142,9 @@ impl DeviceClaims {
     async fn prepare_one(&self, pod: &Pod, name: &str, claim: &DeviceClaim) -> Result<(), DeviceClaimError> {
         let _lock = self.locks.lock(&claim.uid).await;
         let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+        if let Some(earlier) = self.held().value().predecessor((namespace, name), &claim.uid) {
+            return Err(DeviceClaimError::Predecessor { claim: name.to_owned(), uid: earlier.to_owned() });
+        }
         self.held().change(|held| held.hold((namespace, name), claim, uid(pod)))?;
         let asked = Claim { namespace: namespace.to_owned(), uid: claim.uid.clone(), name: name.to_owned() };
         for driver in claim.drivers.iter().flatten() {

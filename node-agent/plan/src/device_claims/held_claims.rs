@@ -98,6 +98,12 @@ impl HeldClaims {
         found.map(|(uid, held)| (uid.as_str(), held))
     }
 
+    /// The uid of an earlier claim of this name whose devices are not taken back yet. One that is held itself waits for none.
+    pub fn predecessor(&self, (namespace, name): (&str, &str), uid: &str) -> Option<&str> {
+        let found = self.claims.iter().find(|(_, held)| held.namespace == namespace && held.name == name);
+        found.map(|(earlier, _)| earlier.as_str()).filter(|_| !self.claims.contains_key(uid))
+    }
+
     /// The claims that a pod uses, by uid.
     pub fn of_pod(&self, pod: &str) -> Vec<String> {
         let used = self.claims.iter().filter(|(_, held)| held.pods.contains(pod));

@@ -21,7 +21,7 @@ use super::observed::{Failure, Observed, Running};
 use super::stage::{Stage, stage};
 use crate::moment::Moment;
 use crate::promises::{Promises, Refusal, Requests};
-use crate::resources::{Limits, limits};
+use crate::resources::{Limits, limits, whole};
 use crate::restart::{BackOff, retry_delay};
 
 /// The amounts of a pod's containers, by the containers' names.
@@ -242,9 +242,11 @@ fn asked(spec: &PodSpec) -> BTreeMap<String, ResourceRequirements> {
 
 /// Whether something that the container is told only when it starts has changed.
 fn needs_restart(container: &Container, before: &ResourceRequirements, after: &ResourceRequirements) -> bool {
+    let memory = |has: &ResourceRequirements| has.requests.as_ref()?.get("memory").map(whole);
+    let is_promised_alike = memory(before) == memory(after);
     let (before, after) = (kernel(before), kernel(after));
     let changed = |resource: &str| match resource {
-        "memory" => before.memory_bytes != after.memory_bytes,
+        "memory" => before.memory_bytes != after.memory_bytes || !is_promised_alike,
         _ => (before.cpu_shares, before.cpu_quota_us) != (after.cpu_shares, after.cpu_quota_us),
     };
     let mut policies = container.resize_policy.iter().flatten();

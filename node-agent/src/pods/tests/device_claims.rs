@@ -89,6 +89,24 @@ async fn devices_are_ready_before_the_first_pod_and_taken_back_after_the_last_wh
 }
 
 #[tokio::test]
+async fn a_claim_that_is_made_anew_waits_until_the_devices_of_the_old_one_are_taken_back() {
+    let directory = tempfile::tempdir().unwrap();
+    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let _running = driver.start();
+    let mut stage = stage(directory.path(), &Arc::new(FakeRuntime::new(&["busybox"]))).await;
+    stage.assign(&with_claim("p")).await;
+    stage.until("p", "it runs", Observed::any_running).await;
+    stage.device_claims[0].uid = "c2".to_owned();
+    stage.assign(&with_claim("q")).await;
+    let told = "old ResourceClaim with same name shared and different UID c1 still exists";
+    stage.until("q", "it waits", |observed| failure(observed).contains(told)).await;
+    stage.remove("p").await;
+    stage.until("q", "it runs", Observed::any_running).await;
+    assert_eq!(driver.log(), ["prepare shop/shared", "unprepare shop/shared", "prepare shop/shared"]);
+    stage.close().await;
+}
+
+#[tokio::test]
 async fn what_vanished_pods_had_is_taken_back() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));

@@ -124,6 +124,14 @@ fn a_container_that_must_restart_for_it_does() {
 }
 
 #[test]
+fn it_restarts_for_another_request_too() {
+    let policy = json!({"resizePolicy": [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]});
+    let mut story = running(json!({"requests": {"memory": "20Mi"}}), policy);
+    ask(&mut story, json!({"requests": {"memory": "25Mi"}}));
+    story.check(&["term a: resized"]);
+}
+
+#[test]
 fn a_limit_that_cannot_be_set_is_tried_again() {
     let mut story = running(resources("500m", "64Mi"), json!({}));
     ask(&mut story, resources("500m", "32Mi"));
