@@ -18,10 +18,20 @@ const TABLE: &str = "docs/compatibility/conformance.tsv";
 /// The same for Kubernetes' other tests.
 const BEYOND: &str = "docs/compatibility/beyond.tsv";
 /// Of those, the areas that are run.
-const AREAS: &str = r"\[sig-(api-machinery|apps|auth|cli|instrumentation|network|node)\]";
-/// And what is left out of them: what takes long, needs the cluster alone, a feature that is off by default, a cloud, the internet, SSH, or
-/// (DRA) an image that is not made here.
-const OTHERS: &str = r"\[(Slow|Serial|Disruptive|Flaky|Alpha|Beta|DRA)\]|\[Feature:|LoadBalancers|should provide Internet|SSH|Networking Granular";
+const AREAS: &str = r"\[sig-(api-machinery|apps|auth|cli|instrumentation|network|node|storage)\]";
+/// And what is left out of them.
+const OTHERS: [&str; 5] = [
+    // What takes long, needs the cluster alone, or a feature that is off by default. Of features, DynamicResourceAllocation is on.
+    r"\[(Slow|Serial|Disruptive|Flaky|Alpha|Beta)\]|\[Feature:([^D]|D[^y])|with v1beta. API",
+    // What needs a cloud, or the internet.
+    "LoadBalancers|should provide Internet|Dynamic Provisioning",
+    // What needs a shell on the node, or a process that is called kubelet.
+    "SSH|Mount propagation|PersistentVolumes-|Flexvolumes",
+    // Drivers and servers whose images are not made here: all but emptydir and hostPath.
+    r"CSI (Mock|Volumes)|PersistentVolumes NFS|\[Driver: ([^eh]|hostPathSymlink)",
+    // These two have no claims, and their tests would skip themselves.
+    r"\[Testpattern: (Dynamic PV|Pre-provisioned PV|Generic Ephemeral)",
+];
 /// A quick test of each area, a line each.
 const QUICK: &str = "docs/compatibility/conformance-quick.txt";
 /// So long may the quick ones take with their cluster, or continuous integration keeps people waiting.
@@ -99,7 +109,7 @@ fn wanted(options: &Options) -> Result<TestSelection> {
     let mut wanted = TestSelection { focus, skip: options.skip.clone(), beyond: options.beyond, procs: options.procs };
     if wanted.beyond && wanted.focus.is_empty() {
         wanted.focus.push(AREAS.to_owned());
-        wanted.skip.push(OTHERS.to_owned());
+        wanted.skip.extend(OTHERS.map(str::to_owned));
     }
     Ok(wanted)
 }

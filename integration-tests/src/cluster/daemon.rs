@@ -18,6 +18,8 @@ pub struct Daemon {
     arguments: Vec<String>,
     /// Settings that a program may not know.
     pub(super) environment: Vec<(&'static str, String)>,
+    /// A command that starts the program, if another than we does.
+    pub(super) launcher: Vec<String>,
     process: Option<Process>,
 }
 
@@ -26,7 +28,8 @@ impl Daemon {
     pub(super) fn new(plan: &Plan, host: Host) -> Daemon {
         let directory = plan.directory().join(&host.name);
         let cable = Cable::of(plan, &host);
-        Daemon { host, cable, directory, arguments: Vec::new(), environment: Vec::new(), process: None }
+        let (arguments, environment, launcher) = Default::default();
+        Daemon { host, cable, directory, arguments, environment, launcher, process: None }
     }
 
     /// Its data directory.
@@ -51,7 +54,9 @@ impl Daemon {
     /// Starts it again as it was started first: what it finds in its data directory counts.
     pub fn restart(&mut self, program: &Path) -> Result<()> {
         let log = self.directory.with_extension("log");
-        self.process = Some(Process::start(&self.host, program, &self.arguments, &self.environment, &log)?);
+        let command = [&self.launcher[..], &[program.display().to_string()], &self.arguments].concat();
+        self.process =
+            Some(Process::start(&self.host, Path::new(&command[0]), &command[1..], &self.environment, &log)?);
         Ok(())
     }
 

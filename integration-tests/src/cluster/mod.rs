@@ -41,6 +41,8 @@ pub struct Cluster {
     pub workers: Vec<Worker>,
     artifacts: Artifacts,
     images: Vec<Image>,
+    /// Where all workers have a kubelet's directory, each its own, if they are isolated.
+    kubelet: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -57,7 +59,7 @@ impl Cluster {
         let own = i32::try_from(std::process::id()).context("this process's id")?;
         Record { owner: Started::of(own), processes: Vec::new() }.save(&directory)?;
         hosts::build(&plan).context("build the hosts")?;
-        Ok(Cluster { plan, masters: Vec::new(), workers: Vec::new(), artifacts, images: Vec::new() })
+        Ok(Cluster { plan, masters: Vec::new(), workers: Vec::new(), artifacts, images: Vec::new(), kubelet: None })
     }
 
     /// Another cluster from the same files, beside this one.
@@ -68,6 +70,16 @@ impl Cluster {
     /// Workers that join from now on have these images too.
     pub fn offer(&mut self, images: Vec<Image>) {
         self.images = images;
+    }
+
+    /// Workers that join from now on have their own host names, and each its own kubelet's directory at the same path, as machines do.
+    pub fn isolate_workers(&mut self) {
+        self.kubelet = Some(self.plan.directory().join("kubelet"));
+    }
+
+    /// That path.
+    pub fn kubelet_directory(&self) -> Option<&std::path::Path> {
+        self.kubelet.as_deref()
     }
 
     /// The first master makes the cluster; each further one joins it.
@@ -97,6 +109,7 @@ impl Cluster {
         let index = u8::try_from(self.workers.len() + 1).context("too many workers")?;
         let token = self.token("agent")?;
         let mut worker = Worker::new(&self.plan, index);
+        self.kubelet.iter().for_each(|kubelet| worker.isolate(kubelet));
         self.save_images(&worker)?;
         worker.start(&self.artifacts.xebec, &self.apis(), Some(&token), settings)?;
         self.record(worker.process()?)?;

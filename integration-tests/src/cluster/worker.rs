@@ -14,6 +14,17 @@ use crate::hosts::Plan;
 /// What nodes keep free. The disk of a machine that tests and builds may be fuller than a node's should be.
 pub const ROOM: &str = "nodefs.available<100Mi,nodefs.inodesFree<1%";
 
+/// Takes a host name, and has directories of its own in the places of those that drivers use. Then it becomes the rest of its arguments.
+const ISOLATE: &str = r#"set -e
+name=$1 own=$2 kubelet=$3; shift 3
+echo "$name" > /proc/sys/kernel/hostname
+mkdir -p "$own/kubelet" "$own/cdi" "$kubelet" /run/cdi
+mount --bind "$own/kubelet" "$kubelet"
+mount --bind "$own/cdi" /run/cdi
+mount --make-rshared /
+XEBEC_KUBELET_DIR=$kubelet exec "$@"
+"#;
+
 /// A worker and its host.
 pub struct Worker(Daemon);
 
@@ -31,6 +42,15 @@ impl Worker {
     /// Where it looks for pods of its own.
     pub fn manifests(&self) -> PathBuf {
         self.directory().with_extension("manifests")
+    }
+
+    /// It will have its own host name and mounts, so that `kubelet` is another directory for each. Its agent cannot be restarted then:
+    /// the next would not see what this one has mounted.
+    pub(super) fn isolate(&mut self, kubelet: &Path) {
+        let unshare =
+            ["unshare", "--mount", "--uts", "--propagation=slave", "sh", "-c", ISOLATE, "sh", &self.host.name];
+        let directories = [self.directory(), kubelet].map(|path| path.display().to_string());
+        self.launcher = unshare.map(str::to_owned).into_iter().chain(directories).collect();
     }
 
     /// Starts it. Without a token it must have joined before. Its images are in its folder: no registry is ever asked. What agents of an

@@ -20,7 +20,11 @@ pub fn on_a_cluster(
     say: &dyn Fn(&str),
 ) -> Result<Vec<Outcome>> {
     say("making images");
-    with_a_cluster(xebec, images(programs)?, say, |cluster| run(programs, cluster, wanted))
+    let mut cluster = prepared(xebec, images(programs)?)?;
+    if wanted.beyond {
+        cluster.isolate_workers();
+    }
+    play(cluster, say, |cluster| run(programs, cluster, wanted))
 }
 
 /// The same for any tests, whose pods need these images.
@@ -30,8 +34,16 @@ pub(crate) fn with_a_cluster<T>(
     say: &dyn Fn(&str),
     test: impl FnOnce(&Cluster) -> Result<T>,
 ) -> Result<T> {
+    play(prepared(xebec, images)?, say, test)
+}
+
+fn prepared(xebec: PathBuf, images: Vec<Image>) -> Result<Cluster> {
     let mut cluster = Cluster::prepare(plans::conformance(), Artifacts { xebec, till: None })?;
     cluster.offer(images);
+    Ok(cluster)
+}
+
+fn play<T>(mut cluster: Cluster, say: &dyn Fn(&str), test: impl FnOnce(&Cluster) -> Result<T>) -> Result<T> {
     say("starting three masters and two workers");
     let outcomes = cluster.add_all().and_then(|()| {
         say("running the tests");

@@ -17,11 +17,12 @@ struct Recipe {
     command: &'static [&'static str],
 }
 
-const RECIPES: [Recipe; 16] = [
+const RECIPES: [Recipe; 17] = [
     Recipe { name: "agnhost", entrypoint: &["/agnhost"], command: &["pause"] },
     Recipe { name: "busybox", entrypoint: &[], command: &["sh"] },
     Recipe { name: "distroless-iptables", entrypoint: &[], command: &["sh"] },
     Recipe { name: "etcd", entrypoint: &[], command: &["/usr/local/bin/etcd"] },
+    Recipe { name: "hostpathplugin", entrypoint: &["/hostpathplugin"], command: &[] },
     Recipe { name: "ipc-utils", entrypoint: &[], command: &["sh"] },
     Recipe { name: "jessie-dnsutils", entrypoint: &[], command: &["sh"] },
     Recipe { name: "kitten", entrypoint: &[], command: &["sh", "-c", KITTEN] },
@@ -36,7 +37,7 @@ const RECIPES: [Recipe; 16] = [
     Recipe { name: "sample-apiserver", entrypoint: &["/sample-apiserver"], command: &[] },
 ];
 /// Images whose programs are not built for quick tests.
-const FURTHER: [&str; 3] = ["etcd", "regression-issue-74839", "resource-consumer"];
+const FURTHER: [&str; 4] = ["etcd", "hostpathplugin", "regression-issue-74839", "resource-consumer"];
 /// It is nautilus with another version of its data.
 const KITTEN: &str = r#"echo '{"image": "kitten.jpg"}' > /data.json; exec /agnhost test-webserver"#;
 /// The first process of a container ends by SIGTERM only if it says so.
@@ -157,6 +158,7 @@ fn further(layer: &mut Layer, programs: &Programs) -> Result<()> {
     let places = [
         ("consume-cpu/consume-cpu", "consume-cpu"),
         ("consumer", "resource-consumer"),
+        ("hostpathplugin", "socket-relay"),
         ("regression-issue-74839", "regression-issue-74839"),
     ];
     for (path, name) in places {

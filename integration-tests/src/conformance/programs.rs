@@ -19,7 +19,8 @@ const PROGRAMS: [&str; 5] = [
     "k8s.io/sample-apiserver",
 ];
 /// Those that no quick test needs.
-const FURTHER: [&str; 3] = [
+const FURTHER: [&str; 4] = [
+    "./socket-relay",
     "k8s.io/kubernetes/test/images/regression-issue-74839",
     "k8s.io/kubernetes/test/images/resource-consumer",
     "k8s.io/kubernetes/test/images/resource-consumer/consume-cpu",

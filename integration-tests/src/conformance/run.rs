@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::Programs;
 use super::outcomes::{self, Outcome};
@@ -53,6 +53,8 @@ pub(super) fn run(programs: &Programs, cluster: &Cluster, wanted: &TestSelection
     let mut command = Command::new(programs.path("ginkgo"));
     let label = if wanted.beyond { "!Conformance" } else { "Conformance" };
     command.args(["--no-color", "--json-report=report.json"]).arg(format!("--label-filter={label}"));
+    // Else nobody learns why one of their processes has died.
+    command.arg("--output-interceptor-mode=none");
     command.arg(format!("--timeout={TIMEOUT}")).arg(format!("--procs={}", wanted.procs));
     command.arg(format!("--output-dir={}", folder.display()));
     command.args(wanted.focus.iter().map(|word| format!("--focus={word}")));
@@ -61,13 +63,17 @@ pub(super) fn run(programs: &Programs, cluster: &Cluster, wanted: &TestSelection
     command.arg(format!("--e2e-output-dir={}", folder.display()));
     command.arg(format!("--kubeconfig={}", cluster.kubeconfig().display()));
     command.arg(format!("--kubectl-path={}", programs.path("kubectl").display()));
+    command.args(wanted.beyond.then(|| format!("--num-nodes={}", cluster.workers.len())));
+    command.args(cluster.kubelet_directory().map(|kubelet| format!("--kubelet-root-dir={}", kubelet.display())));
     // It fails when a test does, which the report says better. It gets Ctrl-C as we do, and ends by itself.
-    command.stdin(Stdio::null()).stdout(std::io::stderr()).status().context("start the tests")?;
+    let status = command.stdin(Stdio::null()).stdout(std::io::stderr()).status().context("start the tests")?;
     if wait::is_interrupted() {
         bail!("interrupted");
     }
     let bytes = std::fs::read(&report).with_context(|| format!("the tests left no report in {}", report.display()))?;
-    outcomes::read(&bytes)
+    let outcomes = outcomes::read(&bytes)?;
+    ensure!(status.success() || !outcomes.is_empty(), "a process of the tests has died; its last words are above");
+    Ok(outcomes)
 }
 
 #[cfg(test)]
