@@ -4,9 +4,8 @@
 //! One key serves all nodes, so that two of them are never given ranges from the same look at the world.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
-use ipnetwork::{IpNetwork, Ipv4Network, Ipv6Network};
+use ipnetwork::IpNetwork;
 use serde_json::json;
 use xebec_api::family::Cidrs;
 
@@ -15,10 +14,6 @@ use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::world::{Entry, Transition, World};
 
-/// 254 pods a node.
-const NODE_PREFIX_V4: u8 = 24;
-/// What one link has in IPv6.
-const NODE_PREFIX_V6: u8 = 64;
 /// Nodes served in one look; the next follows at once.
 const BATCH: usize = 500;
 
@@ -43,11 +38,10 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 
 pub(crate) fn reconcile(world: &World) -> Outcome {
     let cluster = world.settings().cluster_cidr;
-    let nodes = || world.all(Resource::NODES).filter_map(|entry| Some((entry, &entry.facts.node()?.pod_cidrs)));
-    let taken: BTreeSet<IpAddr> = nodes().flat_map(|(_, has)| has.iter()).map(IpNetwork::network).collect();
-    let mut free = FreeRanges::of(&cluster, &taken);
+    let mut free = FreeRanges::of(world);
     let mut actions = Vec::new();
-    for (node, has) in nodes().filter(|(_, has)| lacks(&cluster, has)).take(BATCH) {
+    let nodes = world.nodes_without_range().filter_map(|entry| Some((entry, &entry.facts.node()?.pod_cidrs)));
+    for (node, has) in nodes.take(BATCH) {
         let ranges = complete(has, &mut free);
         actions.extend((ranges.len() > has.len()).then(|| give(node, &ranges)));
         actions.extend(lacks(&cluster, &ranges).then(|| exhausted(node, &ranges)));
@@ -85,50 +79,41 @@ fn exhausted(node: &Entry, has: &[IpNetwork]) -> Action {
 }
 
 impl<'a> FreeRanges<'a> {
-    fn of(cluster: &Cidrs, taken: &'a BTreeSet<IpAddr>) -> Self {
-        let mut all = cluster.all();
-        let [first, second] = [all.next(), all.next()].map(|cluster| -> Ranges<'a> {
-            let all = cluster.into_iter().flat_map(ranges);
-            Box::new(all.filter(move |range| !taken.contains(&range.network())))
-        });
+    fn of(world: &'a World) -> Self {
+        let mut all = world.settings().cluster_cidr.all();
+        let [first, second] = [all.next(), all.next()]
+            .map(|cluster| -> Ranges<'a> { Box::new(cluster.into_iter().flat_map(|range| world.free_ranges(range))) });
         FreeRanges { first, second }
-    }
-}
-
-/// The cluster's ranges, lowest first.
-fn ranges(cluster: IpNetwork) -> Ranges<'static> {
-    match cluster {
-        IpNetwork::V4(cluster) => {
-            let first = u32::from(cluster.network());
-            let count = 1_u32.checked_shl(u32::from(NODE_PREFIX_V4.saturating_sub(cluster.prefix())));
-            let count = if cluster.prefix() > NODE_PREFIX_V4 { 0 } else { count.unwrap_or(u32::MAX) };
-            Box::new((0..count).filter_map(move |n| {
-                let address = first.checked_add(n << (32 - NODE_PREFIX_V4))?;
-                Ipv4Network::new(address.into(), NODE_PREFIX_V4).ok().map(IpNetwork::V4)
-            }))
-        }
-        IpNetwork::V6(cluster) => {
-            let first = u128::from(cluster.network());
-            let count = 1_u64.checked_shl(u32::from(NODE_PREFIX_V6.saturating_sub(cluster.prefix())));
-            let count = if cluster.prefix() > NODE_PREFIX_V6 { 0 } else { count.unwrap_or(u64::MAX) };
-            Box::new((0..count).filter_map(move |n| {
-                let address = first.checked_add(u128::from(n) << (128 - NODE_PREFIX_V6))?;
-                Ipv6Network::new(address.into(), NODE_PREFIX_V6).ok().map(IpNetwork::V6)
-            }))
-        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use xebec_api::Object;
+
     use super::*;
+    use crate::time::Moment;
+    use crate::world::{ObjectChange, Settings};
 
     /// What nodes that have these ranges get, one after the other.
     fn given(cluster: &str, nodes: &[&[&str]]) -> Vec<String> {
         let nodes: Vec<Vec<IpNetwork>> =
             nodes.iter().map(|has| has.iter().map(|text| text.parse().unwrap()).collect()).collect();
-        let taken = nodes.iter().flatten().map(IpNetwork::network).collect();
-        let mut free = FreeRanges::of(&cluster.parse().unwrap(), &taken);
+        let cluster_cidr = cluster.parse().unwrap();
+        let mut world =
+            World::new(Settings { cluster_cidr, node_monitor_grace: Duration::ZERO, serving_ca: String::new() });
+        for (name, has) in nodes.iter().enumerate() {
+            let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name.to_string()}, "spec": {"podCIDRs": has}});
+            let (object, current) =
+                (ObjectRef::cluster(Resource::NODES, &name.to_string()), Object::from_value(node).ok());
+            world.apply(
+                ObjectChange { object, current, revision: 1 },
+                Moment { wall: jiff::Timestamp::UNIX_EPOCH, uptime: Duration::ZERO },
+            );
+        }
+        let mut free = FreeRanges::of(&world);
         let texts = |ranges: Vec<IpNetwork>| ranges.iter().map(IpNetwork::to_string).collect::<Vec<_>>().join(" ");
         nodes.iter().map(|has| texts(complete(has, &mut free))).collect()
     }

@@ -44,8 +44,10 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
         Resource::GATEWAYS | Resource::GATEWAY_CLASSES | Resource::REFERENCE_GRANTS => asks_otherwise(change),
         Resource::NAMESPACES => change.before.map(labels) != change.after.map(labels),
         Resource::SECRETS => world.naming(change.object).next().is_some(),
-        Resource::SERVICES => moves_proxy(change) || change.sides().any(|service| !services::of(service).is_empty()),
-        _ => moves_proxy(change),
+        Resource::SERVICES => {
+            moves_proxy(world, change) || change.sides().any(|service| !services::of(service).is_empty())
+        }
+        _ => moves_proxy(world, change),
     };
     if concerns_all {
         keys.insert(key(ObjectRef::cluster(Resource::GATEWAYS, "")));

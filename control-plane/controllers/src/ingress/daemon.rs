@@ -33,7 +33,7 @@ const OWN: [&str; 2] = ["command", "image"];
 /// Nobody, as Linux numbers them.
 const NOBODY: u32 = 65_534;
 
-pub(crate) fn interest(_: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
+pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
     let concerns = match change.object.resource {
         Resource::INGRESSES => {
             let asks = |ingress: Option<&Entry>| ingress.is_some_and(failover::restricts);
@@ -43,7 +43,7 @@ pub(crate) fn interest(_: &World, change: &Transition<'_>, keys: &mut BTreeSet<K
         Resource::GATEWAYS | Resource::GATEWAY_CLASSES => gateway::asks_otherwise(change),
         _ => {
             let is_own = is_it(change.object) || service::is_it(change.object);
-            is_own || pool::is_in(change.object) || failover::concerns(change) || upgrade::concerns(change)
+            is_own || pool::is_in(change.object) || failover::concerns(world, change) || upgrade::concerns(change)
         }
     };
     if concerns {

@@ -23,9 +23,9 @@ use crate::action::Action;
 use crate::daemon_set::fit::{demand_of_set, may_differ, runs_on};
 use crate::gateway::services::policy;
 use crate::resource::{ObjectRef, Resource};
-use crate::service_lb::{self, Port, may_be_balanced, point, serving_on, takes_traffic};
+use crate::service_lb::{self, Port, addresses, point, serving_on, takes_traffic};
 use crate::workload::owners::owner_reference;
-use crate::world::{Entry, NodeFacts, Transition, World};
+use crate::world::{Entry, Transition, World};
 
 const SERVICE: &str = "ingress-failover";
 /// Where more nodes are without a proxy, it is not replaced there but new, as when the first Ingress comes. Each node has a rule for each
@@ -41,11 +41,14 @@ fn reference() -> ObjectRef {
 }
 
 /// Whether by this change a node may need others, or need them no longer.
-pub(super) fn concerns(change: &Transition<'_>) -> bool {
+pub(super) fn concerns(world: &World, change: &Transition<'_>) -> bool {
     match change.object.resource {
-        Resource::NODES => may_differ(change) || change.before.map(addresses) != change.after.map(addresses),
+        Resource::NODES => {
+            may_differ(change)
+                || change.before.into_iter().flat_map(addresses).ne(change.after.into_iter().flat_map(addresses))
+        }
         Resource::PODS => change.before.and_then(holds) != change.after.and_then(holds),
-        Resource::SERVICES => change.sides().any(may_be_balanced),
+        Resource::SERVICES => service_lb::concerns_proxy(world, change),
         _ => false,
     }
 }
@@ -57,11 +60,6 @@ fn holds(pod: &Entry) -> Option<&str> {
     }
     let facts = pod.facts.pod().filter(|facts| !facts.demand.host_ports.is_empty() && !facts.phase.is_final())?;
     facts.node.as_deref()
-}
-
-/// By which other nodes know a node, if it takes traffic for others.
-fn addresses(node: &Entry) -> Vec<&str> {
-    takes_traffic(node).into_iter().flat_map(NodeFacts::internal_ips).collect()
 }
 
 /// Whether an Ingress admits clients by their addresses.

@@ -14,7 +14,7 @@ use super::{daemon, served, service};
 use crate::action::{Action, EventType, Outcome};
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
-use crate::service_lb::{self, Port, may_be_balanced, pool, serving_on, takes_traffic};
+use crate::service_lb::{self, Port, pool, serving_on, takes_traffic};
 use crate::world::{Entry, IngressFacts, Transition, World};
 
 const COMPONENT: &str = "ingress-controller";
@@ -35,12 +35,12 @@ struct IngressStatus {
     load_balancer: Option<LoadBalancerStatus>,
 }
 
-pub(crate) fn interest(_: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
+pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
     let concerns = match change.object.resource {
         // A status that somebody else has written is left: they would write it again.
         Resource::INGRESSES => change.before.and_then(facts) != change.after.and_then(facts),
         Resource::INGRESS_CLASSES => true,
-        _ => moves_proxy(change),
+        _ => moves_proxy(world, change),
     };
     if concerns {
         keys.insert(Key::new(Controller::IngressStatus, ObjectRef::cluster(Resource::INGRESSES, "")));
@@ -48,13 +48,13 @@ pub(crate) fn interest(_: &World, change: &Transition<'_>, keys: &mut BTreeSet<K
 }
 
 /// Whether by this change the proxy may be reached elsewhere, or at other ports.
-pub(crate) fn moves_proxy(change: &Transition<'_>) -> bool {
+pub(crate) fn moves_proxy(world: &World, change: &Transition<'_>) -> bool {
     match change.object.resource {
         Resource::NODES => all_addresses(change.before) != all_addresses(change.after),
         Resource::PODS => {
             change.before.and_then(serving_on) != change.after.and_then(serving_on) && change.sides().any(daemon::has)
         }
-        Resource::SERVICES => change.sides().any(may_be_balanced),
+        Resource::SERVICES => service_lb::concerns_proxy(world, change),
         _ => daemon::differs(change) || pool::is_in(change.object),
     }
 }

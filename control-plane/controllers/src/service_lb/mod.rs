@@ -12,14 +12,17 @@
 //! balancer's; ours are known by the ports that stand beside them. Nodes do not answer for Services that are left to another proxy, nor
 //! where a master answers, and are not named for them.
 //!
-//! One key serves all Services, since they share the nodes' ports and the pool. A Service's own key only follows its pods from node to node.
+//! One key serves all Services: it follows the nodes, and the pool, of which no two may be given the same address. Without a pool, a Service's
+//! own key follows it and its pods, and takes in those that want the same ports (`rivals.rs`).
 
 mod announcers;
 pub(crate) mod pool;
+mod rivals;
 mod wishes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{LoadBalancerIngress, PortStatus, ServicePort, ServiceSpec};
 use serde_json::json;
@@ -28,11 +31,12 @@ use xebec_api::service::{ANNOUNCED_BY, ServiceFacts, families, is_left_to_others
 
 use crate::action::{Action, EventType, Outcome};
 use crate::controller::{Controller, Key};
-use crate::ingress::{daemon, service as proxy_service};
+use crate::ingress::daemon;
 use crate::resource::{ObjectRef, Resource};
 use crate::world::{Entry, NodeFacts, Readiness, Transition, World};
 use announcers::{Announcement, of_services};
 use pool::{AddressRequest, Pool};
+pub(crate) use rivals::{concerns_proxy, lost, lost_by_proxy};
 use wishes::wishes;
 
 /// Nodes with this label are left out.
@@ -58,7 +62,12 @@ struct Claimant<'a> {
 
 pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
     let concerns = match change.object.resource {
-        Resource::SERVICES => change.sides().any(may_be_balanced),
+        Resource::SERVICES if !change.sides().any(may_be_balanced) => false,
+        Resource::SERVICES if has_pool(world) => true,
+        Resource::SERVICES => {
+            let concerned = rivals::concerned(world, change).into_iter();
+            return keys.extend(concerned.map(|service| Key::new(Controller::ServiceLb, service)));
+        }
         Resource::NODES => {
             let addresses = |node| takes_traffic(node).into_iter().flat_map(NodeFacts::all_ips);
             change.before.into_iter().flat_map(addresses).ne(change.after.into_iter().flat_map(addresses))
@@ -121,7 +130,7 @@ pub(crate) fn takes_traffic(node: &Entry) -> Option<&NodeFacts> {
 }
 
 /// Its addresses for other nodes, at most one of each family; none if it takes no traffic.
-fn addresses(node: &Entry) -> impl Iterator<Item = &str> {
+pub(crate) fn addresses(node: &Entry) -> impl Iterator<Item = &str> {
     takes_traffic(node).into_iter().flat_map(NodeFacts::internal_ips)
 }
 
@@ -129,6 +138,15 @@ fn addresses(node: &Entry) -> impl Iterator<Item = &str> {
 pub(crate) fn serving_on(pod: &Entry) -> Option<&str> {
     let facts = pod.facts.pod().filter(|facts| facts.ready && !pod.is_deleting())?;
     facts.node.as_deref()
+}
+
+/// Where traffic stays on the node that it reaches: the nodes on which a Service's pods answer.
+fn serving<'a>(world: &'a World, service: &Entry, spec: &ServiceSpec) -> Option<BTreeSet<&'a str>> {
+    is_local(spec).then(|| world.pods_of(&service.reference).filter_map(serving_on).collect())
+}
+
+fn node<'a>(world: &'a World, name: &str) -> Option<&'a Entry> {
+    world.get(&ObjectRef::cluster(Resource::NODES, name))
 }
 
 /// Whether people have set addresses aside.
@@ -142,7 +160,7 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
         // The pool has come since, and with it a look at all.
         Some(_) if only.is_some() => Outcome::default(),
         Some((map, pool)) => Outcome::of(pool.complaints(map, COMPONENT).chain(from_pool(world, &pool)).collect()),
-        None => from_nodes(world, only),
+        None => from_nodes(world, only.map_or_else(|| rivals::all(world), |only| rivals::of(world, only))),
     }
 }
 
@@ -150,9 +168,9 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
 fn from_pool(world: &World, pool: &Pool) -> Vec<Action> {
     let (mut services, others): (Vec<Claimant<'_>>, Vec<Claimant<'_>>) =
         services(world).partition(|one| !one.ports.is_empty());
-    services.sort_by_key(age);
+    services.sort_by_cached_key(age);
     let given = give(world, pool, &services);
-    let nodes = Nodes::of(world);
+    let nodes = Nodes::of(world, &services);
     let posts = services.iter().zip(&given).map(|(one, given)| post(world, one, given, &nodes)).collect();
     let addresses: Vec<BTreeSet<IpAddr>> =
         given.iter().map(|given| given.iter().flatten().copied().collect()).collect();
@@ -171,20 +189,20 @@ fn from_pool(world: &World, pool: &Pool) -> Vec<Action> {
 /// For each Service its addresses, and why it lacks one.
 fn give(world: &World, pool: &Pool, services: &[Claimant<'_>]) -> Vec<Vec<Result<IpAddr, String>>> {
     let wishes: Vec<Vec<AddressRequest<'_>>> = services.iter().map(|one| wishes(world, one, pool)).collect();
-    let mut given = pool.give(&wishes.concat(), taken(world)).into_iter();
+    let mut given = pool.give(&wishes.concat(), is_taken(world)).into_iter();
     wishes.iter().map(|own| given.by_ref().take(own.len()).collect()).collect()
 }
 
 /// What of the pool is none of ours to give: the nodes' own addresses, and those of Services that others have given.
-fn taken(world: &World) -> BTreeSet<IpAddr> {
-    let nodes = world.all(Resource::NODES).filter_map(|node| node.facts.node()).flat_map(NodeFacts::all_ips);
+fn is_taken(world: &World) -> impl Fn(IpAddr) -> bool {
     let services = world.balanced_services().filter_map(|entry| entry.object.service());
     let others = services.filter(|service| !is_ours(&service.spec, &service.ingress));
-    let others = others.flat_map(|service| &service.ingress).filter_map(|point| point.ip.as_deref());
-    nodes.chain(others).filter_map(|address| address.parse().ok()).collect()
+    let others = others.flat_map(|service| &service.ingress).filter_map(|point| point.ip.as_deref()?.parse().ok());
+    let others: BTreeSet<IpAddr> = others.collect();
+    move |address| others.contains(&address) || world.nodes_with(address).next().is_some()
 }
 
-/// The nodes that can answer for addresses, by name.
+/// The nodes that can answer for addresses, by name, as far as they have a chance to.
 struct Nodes<'a> {
     all: BTreeSet<&'a str>,
     /// Those of them that have an address of IPv6.
@@ -192,9 +210,16 @@ struct Nodes<'a> {
 }
 
 impl<'a> Nodes<'a> {
-    fn of(world: &'a World) -> Self {
+    /// Those that answer for one of the Services or may have to, and as many more as there are Services: of nodes that answer for equally
+    /// few the first is chosen, so no later one can be.
+    fn of(world: &'a World, services: &[Claimant<'a>]) -> Self {
+        let answering = services.iter().filter_map(|one| one.entry.meta().annotations.get(ANNOUNCED_BY));
+        let serving = services.iter().filter_map(|one| serving(world, one.entry, &one.service?.spec)).flatten();
+        let named = answering.map(String::as_str).chain(serving).filter_map(|name| node(world, name));
+        let first = Family::ALL.into_iter().flat_map(|family| world.balancing_nodes(family).take(services.len()));
+        let nodes: Vec<&Entry> = named.chain(first).collect();
         let with = |is_meant: fn(&str) -> bool| {
-            let nodes = world.all(Resource::NODES).filter(|node| addresses(node).any(is_meant));
+            let nodes = nodes.iter().filter(|node| addresses(node).any(is_meant));
             nodes.map(|node| &*node.reference.name).collect()
         };
         Self { all: with(|_| true), of_ipv6: with(|address| Family::of_text(address) == Family::V6) }
@@ -212,12 +237,13 @@ fn post<'a>(
     if given.iter().all(Result::is_err) {
         return Announcement { by, only: Some(BTreeSet::new()) };
     }
-    let is_local = one.service.is_some_and(|service| is_local(&service.spec));
-    let serving: Option<BTreeSet<&str>> =
-        is_local.then(|| world.pods_of(&one.entry.reference).filter_map(serving_on).collect());
+    let serving = one.service.and_then(|service| serving(world, one.entry, &service.spec));
     let is_of_ipv6 = given.iter().flatten().any(IpAddr::is_ipv6);
-    let able = nodes.of_ipv6.iter().copied().filter(|node| serving.as_ref().is_none_or(|on| on.contains(node)));
-    let able: BTreeSet<&str> = able.filter(|_| is_of_ipv6).collect();
+    let able = match &serving {
+        _ if !is_of_ipv6 => BTreeSet::new(),
+        Some(serving) => serving.intersection(&nodes.of_ipv6).copied().collect(),
+        None => nodes.of_ipv6.clone(),
+    };
     Announcement { by, only: if able.is_empty() { serving } else { Some(able) } }
 }
 
@@ -242,9 +268,9 @@ fn no_address(entry: &Entry, why: &str) -> Action {
 }
 
 /// Each Service gets the addresses of the nodes, if nobody else has its ports there.
-fn from_nodes(world: &World, only: Option<&ObjectRef>) -> Outcome {
+fn from_nodes(world: &World, claimants: Vec<Claimant<'_>>) -> Outcome {
     let (mut actions, mut settled) = (Vec::new(), 0);
-    for claimant in claimants(world).into_iter().filter(|one| only.is_none_or(|only| one.entry.reference == *only)) {
+    for claimant in claimants {
         let Claimant { entry, service: Some(service), ports, lost } = &claimant else { continue };
         let wanted = match lost.first() {
             Some((port, owner)) => {
@@ -257,7 +283,7 @@ fn from_nodes(world: &World, only: Option<&ObjectRef>) -> Outcome {
         if wanted.is_empty()
             && lost.is_empty()
             && let Some((port, masters)) = masters_at(world, ports)
-            && world.all(Resource::NODES).flat_map(addresses).any(|address| masters.contains(address))
+            && masters.iter().any(|master| takes_traffic_at(world, master))
         {
             let owner = ObjectRef::new(Resource::SERVICES, MASTERS.0, MASTERS.1);
             actions.push(port_taken(entry, port, &owner, COMPONENT));
@@ -266,44 +292,15 @@ fn from_nodes(world: &World, only: Option<&ObjectRef>) -> Outcome {
         settled += usize::from(action.is_some());
         actions.extend(action);
         if settled >= BATCH {
-            break;
+            return Outcome { actions, requeue: Some(Duration::ZERO) };
         }
     }
     Outcome::of(actions)
 }
 
-/// The ports of the nodes that the proxy for Ingresses asks for and somebody else has.
-pub(crate) fn lost_by_proxy(world: &World) -> Vec<(Port, &ObjectRef)> {
-    lost(world).remove(&daemon::reference()).unwrap_or_default()
-}
-
-/// The same for each Service too. The proxy is known by its DaemonSet. Where Services have addresses of the pool, nobody loses any.
-pub(crate) fn lost(world: &World) -> BTreeMap<&ObjectRef, Vec<(Port, &ObjectRef)>> {
-    let claimants = if has_pool(world) { Vec::new() } else { claimants(world) };
-    claimants.into_iter().map(|claimant| (&claimant.entry.reference, claimant.lost)).collect()
-}
-
-/// All of them, the oldest first, and what each has to do without.
-fn claimants(world: &World) -> Vec<Claimant<'_>> {
-    let proxy = daemon::present(world).map(|entry| {
-        let ports = daemon::ports(entry);
-        Claimant { entry, service: None, ports, lost: Vec::new() }
-    });
-    // Without a pool the proxy's Service is about to go.
-    let services = services(world).filter(|one| !proxy_service::is_ours(one.entry));
-    let mut all: Vec<Claimant<'_>> = services.chain(proxy).collect();
-    all.sort_by_key(age);
-    let mut taken: BTreeMap<Port, &ObjectRef> = BTreeMap::new();
-    for one in &mut all {
-        one.lost = one.ports.iter().filter_map(|port| Some((port.clone(), *taken.get(port)?))).collect();
-        // A Service has all of its ports or none.
-        if one.service.is_none() || one.lost.is_empty() {
-            let owner = &one.entry.reference;
-            let is_free = |port: &&Port| one.lost.iter().all(|(lost, _)| lost != *port);
-            taken.extend(one.ports.iter().filter(is_free).map(|port| (port.clone(), owner)));
-        }
-    }
-    all
+fn takes_traffic_at(world: &World, address: &str) -> bool {
+    let mut nodes = address.parse().into_iter().flat_map(|address| world.nodes_with(address));
+    nodes.any(|node| addresses(node).any(|own| own == address))
 }
 
 fn age(one: &Claimant<'_>) -> (Option<String>, ObjectRef) {
@@ -312,12 +309,13 @@ fn age(one: &Claimant<'_>) -> (Option<String>, ObjectRef) {
 
 /// The Services that are ours to give addresses, or were.
 fn services(world: &World) -> impl Iterator<Item = Claimant<'_>> {
-    world.balanced_services().filter(|entry| !entry.is_deleting()).filter_map(claimant)
+    world.balanced_services().filter_map(claimant)
 }
 
 /// A Service that is ours to give addresses, or was.
 fn claimant(entry: &Entry) -> Option<Claimant<'_>> {
-    let service = entry.object.service().filter(|service| is_ours(&service.spec, &service.ingress))?;
+    let service =
+        entry.object.service().filter(|service| !entry.is_deleting() && is_ours(&service.spec, &service.ingress))?;
     let is_balanced = is_balanced(&service.spec) && !is_left_to_others(entry.meta());
     let ports = if is_balanced { ports(&service.spec) } else { Vec::new() };
     Some(Claimant { entry, service: Some(service), ports, lost: Vec::new() })
@@ -334,11 +332,9 @@ pub(crate) fn ports(spec: &ServiceSpec) -> Vec<Port> {
 }
 
 fn points(world: &World, service: &Entry, spec: &ServiceSpec, ports: &[Port]) -> Vec<LoadBalancerIngress> {
-    let nodes: Vec<&Entry> = if is_local(spec) {
-        let serving: BTreeSet<&str> = world.pods_of(&service.reference).filter_map(serving_on).collect();
-        serving.into_iter().filter_map(|name| world.get(&ObjectRef::cluster(Resource::NODES, name))).collect()
-    } else {
-        world.all(Resource::NODES).collect()
+    let nodes: Vec<&Entry> = match serving(world, service, spec) {
+        Some(serving) => serving.into_iter().filter_map(|name| node(world, name)).collect(),
+        None => world.all(Resource::NODES).collect(),
     };
     let masters = masters_at(world, ports).map(|(_, addresses)| addresses).unwrap_or_default();
     let families = families(spec);

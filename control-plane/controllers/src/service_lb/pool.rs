@@ -111,21 +111,28 @@ impl<'a> AddressRequest<'a> {
     }
 }
 
-/// The addresses that are given. Those without ports in use are for one Service alone, or for none.
-struct Allocations<'a>(BTreeMap<IpAddr, Option<PortsInUse<'a>>>);
+struct Allocations<'a> {
+    /// The addresses that are given. Those without ports in use are for one Service alone.
+    given: BTreeMap<IpAddr, Option<PortsInUse<'a>>>,
+    /// Whether an address is for none.
+    is_taken: &'a dyn Fn(IpAddr) -> bool,
+}
 
 impl<'a> Allocations<'a> {
     /// An address that others with the same key have, and that has room for these ports.
     fn shared(&self, wish: &AddressRequest<'a>) -> Option<IpAddr> {
-        let of_family = self.0.iter().filter(|(address, _)| Family::of(**address) == wish.family);
+        let of_family = self.given.iter().filter(|(address, _)| Family::of(**address) == wish.family);
         let mut shared = of_family.filter_map(|(address, in_use)| Some((*address, in_use.as_ref()?)));
         shared.find(|(_, in_use)| wish.fits(in_use)).map(|(address, _)| address)
     }
 
     /// Whether the address is given.
     fn admit(&mut self, address: IpAddr, wish: &AddressRequest<'a>) -> bool {
-        let Some(present) = self.0.get_mut(&address) else {
-            self.0.insert(address, wish.sharing_key.map(|key| (key, wish.ports.iter().collect())));
+        if (self.is_taken)(address) {
+            return false;
+        }
+        let Some(present) = self.given.get_mut(&address) else {
+            self.given.insert(address, wish.sharing_key.map(|key| (key, wish.ports.iter().collect())));
             return true;
         };
         match present {
@@ -193,9 +200,13 @@ impl Pool {
         self.ranges.iter().any(|range| (range.first..=range.last).contains(&address))
     }
 
-    /// Grants each wish, the first ones first, or says why not. What a Service has it keeps. Those that are `taken` are nobody's.
-    pub(super) fn give(&self, wishes: &[AddressRequest<'_>], taken: BTreeSet<IpAddr>) -> Vec<Result<IpAddr, String>> {
-        let mut allocations = Allocations(taken.into_iter().map(|address| (address, None)).collect());
+    /// Grants each wish, the first ones first, or says why not. What a Service has it keeps. Those that are taken are nobody's.
+    pub(super) fn give(
+        &self,
+        wishes: &[AddressRequest<'_>],
+        is_taken: impl Fn(IpAddr) -> bool,
+    ) -> Vec<Result<IpAddr, String>> {
+        let mut allocations = Allocations { given: BTreeMap::new(), is_taken: &is_taken };
         let is_asked = |wish: &AddressRequest<'_>, address: IpAddr| {
             wish.asks.is_none_or(|asked| asked.parse::<IpAddr>() == Ok(address))
         };
@@ -287,7 +298,7 @@ mod tests {
             ports: &[],
             sharing_key: None,
         });
-        let given = pool(text).give(&wishes.collect::<Vec<_>>(), BTreeSet::from([[192, 0, 2, 11].into()]));
+        let given = pool(text).give(&wishes.collect::<Vec<_>>(), |address| address == IpAddr::from([192, 0, 2, 11]));
         given.into_iter().map(|given| given.map_or_else(|why| why, |address| address.to_string())).collect()
     }
 
@@ -341,7 +352,7 @@ mod tests {
             wish(&ports[2..], proxy, asks),
             wish(&[], own, asks),
         ];
-        let given = pool("192.0.2.10/31").give(&wishes, BTreeSet::new());
+        let given = pool("192.0.2.10/31").give(&wishes, |_| false);
         assert_eq!(given.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false, false]);
     }
 
@@ -362,7 +373,7 @@ mod tests {
             wish(&ports[1..], named("dns", there)),
             wish(&ports[1..], named("dns", here)),
         ];
-        let given = pool("192.0.2.10-192.0.2.20").give(&wishes, BTreeSet::new()).into_iter().map(Result::unwrap);
+        let given = pool("192.0.2.10-192.0.2.20").give(&wishes, |_| false).into_iter().map(Result::unwrap);
         let last = |address: IpAddr| address.to_string().rsplit('.').next().unwrap().to_owned();
         assert_eq!(given.map(last).collect::<Vec<_>>(), ["10", "10", "11", "12", "13", "14", "13"]);
     }

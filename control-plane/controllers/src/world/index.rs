@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ipnetwork::IpNetwork;
 use xebec_api::Object;
 use xebec_api::node::Readiness;
 
@@ -12,8 +13,9 @@ use super::Entry;
 use super::buckets::{Buckets, add, entries, entries_of, take};
 use super::ended::EndedPod;
 use super::facts::Facts;
+use super::keys::IndexKey;
 use super::labels::Labels;
-use super::storage::IndexKey;
+use super::ranges::TakenRanges;
 use crate::resource::{ObjectRef, Resource};
 
 #[derive(Default)]
@@ -22,6 +24,7 @@ pub(super) struct Index {
     dependents: Buckets<String>,
     pods_on: Buckets<Arc<str>>,
     pub(super) labels: Labels,
+    pub(super) ranges: TakenRanges,
     ready_nodes: usize,
     missing: BTreeMap<Arc<str>, Duration>,
     by_key: Buckets<IndexKey>,
@@ -36,6 +39,7 @@ impl Index {
         }
         IndexKey::of(entry).into_iter().for_each(|key| add(&mut self.by_key, key, entry));
         self.labels.insert(entry);
+        pod_ranges(entry).for_each(|range| self.ranges.insert(range));
         self.ended.extend(EndedPod::of(entry));
         match &entry.facts {
             Facts::Pod(pod) => {
@@ -56,6 +60,7 @@ impl Index {
         }
         IndexKey::of(entry).iter().for_each(|key| take(&mut self.by_key, key, reference));
         self.labels.remove(entry);
+        pod_ranges(entry).for_each(|range| self.ranges.remove(range));
         if let Some(ended) = EndedPod::of(entry) {
             self.ended.remove(&ended);
         }
@@ -127,6 +132,10 @@ impl Index {
     pub(super) fn ready_nodes(&self) -> usize {
         self.ready_nodes
     }
+}
+
+fn pod_ranges(entry: &Entry) -> impl Iterator<Item = IpNetwork> {
+    entry.facts.node().into_iter().flat_map(|node| node.pod_cidrs.iter().copied())
 }
 
 fn is_ready(node: &Object) -> bool {

@@ -12,9 +12,10 @@ mod gateway;
 mod gone;
 mod index;
 mod ingress;
+mod keys;
 mod labels;
 mod metrics;
-mod storage;
+mod ranges;
 mod taints;
 mod zone;
 
@@ -23,6 +24,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ipnetwork::IpNetwork;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Taint;
 use xebec_api::family::Cidrs;
@@ -41,7 +43,6 @@ use gone::GonePods;
 use index::Index;
 pub use ingress::IngressFacts;
 pub use metrics::{MetricAnswer, MetricQuery, MetricValue, read_metrics};
-use storage::IndexKey;
 use taints::Untimed;
 pub use xebec_api::node::{NodeFacts, Readiness};
 pub use xebec_api::pod::{NamedPort, Phase, PodFacts};
@@ -378,11 +379,6 @@ impl World {
         pods
     }
 
-    /// The Services that have the type or the addresses of a load balancer, or a node that answered for them.
-    pub(crate) fn balanced_services(&self) -> impl Iterator<Item = &Entry> {
-        self.index.found_by(&IndexKey::Balanced)
-    }
-
     /// The Services, budgets or workloads of a resource whose selectors mean this object.
     pub fn selecting<'a>(&'a self, resource: Resource, selected: &'a Entry) -> impl Iterator<Item = &'a Entry> {
         self.index.labels.selecting(resource, selected).filter(|entry| {
@@ -391,81 +387,14 @@ impl World {
         })
     }
 
-    /// The volumes that are for the claim of this name.
-    pub fn volumes_for<'a>(
-        &'a self,
-        claim: &ObjectRef,
-    ) -> impl Iterator<Item = (&'a Entry, &'a VolumeFacts)> + use<'a> {
-        self.volumes(&IndexKey::Reserved(claim.clone()))
-    }
-
-    /// The volumes of this class that are for no claim.
-    pub fn free_volumes<'a>(&'a self, class: &str) -> impl Iterator<Item = (&'a Entry, &'a VolumeFacts)> + use<'a> {
-        self.volumes(&IndexKey::Free(class.to_owned()))
-    }
-
-    fn volumes<'a>(&'a self, key: &IndexKey) -> impl Iterator<Item = (&'a Entry, &'a VolumeFacts)> + use<'a> {
-        self.index.found_by(key).filter_map(|entry| Some((entry, entry.facts.volume()?)))
-    }
-
-    /// The claims that have this volume, or name it.
-    pub fn claims_of<'a>(&'a self, volume: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        self.index.found_by(&IndexKey::Volume(volume.to_owned()))
-    }
-
-    /// The claims that wait for a volume of this class; `None`: those that name no class.
-    pub fn waiting_claims<'a>(&'a self, class: Option<&str>) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        self.index.found_by(&IndexKey::Waiting(class.map(str::to_owned)))
-    }
-
-    /// The pods that have a claim, be it of a volume or of devices, or one that is made from this template.
-    pub fn pods_with<'a>(&'a self, claim: &ObjectRef) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        self.index.found_by(&IndexKey::User(claim.clone()))
-    }
-
-    /// The attachments of a volume.
-    pub fn attachments_of<'a>(
-        &'a self,
-        volume: &str,
-    ) -> impl Iterator<Item = (&'a Entry, &'a AttachmentFacts)> + use<'a> {
-        self.attachments(&IndexKey::Attached(volume.to_owned()))
-    }
-
-    /// The attachments to a node.
-    pub fn attachments_to<'a>(
-        &'a self,
-        node: &str,
-    ) -> impl Iterator<Item = (&'a Entry, &'a AttachmentFacts)> + use<'a> {
-        self.attachments(&IndexKey::AttachedTo(node.to_owned()))
-    }
-
-    fn attachments<'a>(&'a self, key: &IndexKey) -> impl Iterator<Item = (&'a Entry, &'a AttachmentFacts)> + use<'a> {
-        self.index.found_by(key).filter_map(|entry| Some((entry, entry.facts.attachment()?)))
-    }
-
-    /// The Gateways that have this Secret for a certificate, the routes that attach to this Gateway, or those that lead to this Service.
-    pub fn naming<'a>(&'a self, object: &ObjectRef) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        self.index.found_by(&IndexKey::Named(object.clone()))
-    }
-
-    /// The same for all objects of a resource in a namespace. One that names several comes several times.
-    pub fn naming_in<'a>(&'a self, resource: Resource, namespace: &'a str) -> impl Iterator<Item = &'a Entry> {
-        self.index.naming_in(resource, namespace)
-    }
-
     /// A node and its facts.
     pub fn node(&self, name: &str) -> Option<&NodeFacts> {
         self.get(&ObjectRef::cluster(Resource::NODES, name))?.facts.node()
     }
 
-    /// The nodes that count here.
-    pub fn nodes_at<'a>(&'a self, place: &ZonePlace) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        self.index.found_by(&IndexKey::Zone(place.clone()))
-    }
-
-    /// How many they are.
-    pub fn count_at(&self, place: &ZonePlace) -> usize {
-        self.index.count_by(&IndexKey::Zone(place.clone()))
+    /// The ranges for nodes' pods, of this one of the cluster, that no node has; the lowest first.
+    pub(crate) fn free_ranges(&self, cluster: IpNetwork) -> impl Iterator<Item = IpNetwork> {
+        self.index.ranges.free(cluster)
     }
 
     /// Since when a node has a taint, by the taint's own word or as it was seen.

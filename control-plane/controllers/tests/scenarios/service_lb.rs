@@ -1,6 +1,7 @@
 //! Load balancers get the nodes' addresses, unless somebody else gives them theirs.
 
 use serde_json::Value;
+use xebec_api::service::ANNOUNCED_BY;
 
 use super::support::crash::same_end;
 use super::*;
@@ -324,19 +325,58 @@ fn whoever_takes_over_finds_a_node_for_an_address_that_is_given() {
 fn a_pod_that_comes_or_goes_has_all_services_looked_at_only_if_its_node_answers_for_one() {
     let local = with(balanced("web", 80), json!({"spec": {"externalTrafficPolicy": "Local"}}));
     let mut cluster = Cluster::of(three().into_iter().chain([local]));
-    let woken = |cluster: &mut Cluster| {
-        let keys = cluster.due.iter().filter(|key| key.controller == Controller::ServiceLb);
-        let objects: Vec<ObjectRef> = keys.map(|key| key.object.clone()).collect();
-        cluster.settle();
-        objects
-    };
     cluster.settle();
     cluster.create(with(pod("web-a", "web", json!({})), running("n3", "10.42.3.1"))).unwrap();
-    assert_eq!(woken(&mut cluster), [service_named("web")]);
+    assert_eq!(woken(&mut cluster), ["ServiceLb web"]);
     cluster.create(pool("192.0.2.100/31")).unwrap();
     cluster.settle();
     cluster.create(with(pod("web-b", "web", json!({})), running("n1", "10.42.1.1"))).unwrap();
     assert_eq!((woken(&mut cluster), announcer(&cluster, "web")), (Vec::new(), "n3".to_owned()));
     cluster.remove(&ObjectRef::new(Resource::PODS, "default", "web-a"));
-    assert_eq!((woken(&mut cluster), announcer(&cluster, "web")), (vec![all()], "n1".to_owned()));
+    assert_eq!((woken(&mut cluster), announcer(&cluster, "web")), (vec!["ServiceLb ".to_owned()], "n1".to_owned()));
+}
+
+/// The keys of load balancers and Ingresses that are due, by their names; then all comes to rest.
+fn woken(cluster: &mut Cluster) -> Vec<String> {
+    let is_meant = |controller| [Controller::ServiceLb, Controller::IngressStatus].contains(controller);
+    let keys = cluster.due.iter().filter(|key| is_meant(&key.controller));
+    let mut names: Vec<String> = keys.map(|key| format!("{:?} {}", key.controller, key.object.name)).collect();
+    names.sort();
+    cluster.settle();
+    names
+}
+
+#[test]
+fn a_changed_load_balancer_concerns_only_those_that_want_its_ports() {
+    let at = |name: &str, ports: &[u16]| {
+        let ports: Vec<Value> = ports.iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect();
+        with(balanced(name, 1), json!({"spec": {"ports": ports}}))
+    };
+    let others = (0..20).map(|number| balanced(&format!("other-{number}"), 9000 + number));
+    let mut cluster = Cluster::of(three().into_iter().chain(others));
+    cluster.settle();
+    // Each has a port of the one before it, and c gets its own only since b does without.
+    for (name, ports) in [("a", [81, 82]), ("b", [82, 83]), ("c", [83, 84]), ("d", [81, 85])] {
+        cluster.now += 1;
+        cluster.create(at(name, &ports)).unwrap();
+        assert!(
+            woken(&mut cluster).iter().all(|key| ["a", name].map(|name| format!("ServiceLb {name}")).contains(key))
+        );
+    }
+    let served = |cluster: &Cluster| ["b", "c", "d"].map(|name| !addresses(cluster, name).is_empty());
+    assert_eq!(served(&cluster), [false, true, false]);
+    cluster.remove(&service_named("a"));
+    assert_eq!(woken(&mut cluster), ["ServiceLb a", "ServiceLb b", "ServiceLb d"]);
+    assert_eq!(served(&cluster), [true, false, true]);
+}
+
+#[test]
+fn addresses_of_the_pool_spread_over_the_first_nodes_of_many() {
+    let nodes = (10..60).map(|number| machine(&format!("n{number}"), "True", &format!("198.51.100.{number}")));
+    let last = with(balanced("a", 80), json!({"metadata": {"annotations": {ANNOUNCED_BY: "n59"}}}));
+    let services = [last, balanced("b", 80), balanced("c", 80)];
+    let mut cluster = Cluster::of(nodes.chain(services).chain([pool("198.51.100.58-198.51.100.70")]));
+    cluster.settle();
+    assert_eq!(["a", "b", "c"].map(|name| announcer(&cluster, name)), ["n59", "n10", "n11"]);
+    assert_eq!(addresses(&cluster, "a"), ["198.51.100.60"], "nodes have those before it");
 }
