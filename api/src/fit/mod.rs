@@ -11,7 +11,7 @@ mod taints;
 mod volumes;
 
 pub use demand::{Demand, HostPort, OWN_LABELS, host_ports};
-pub use devices::DeviceNeed;
+pub use devices::{DeviceNeed, DeviceSearch, Found};
 pub use node_affinity::{Requirement, RequirementOperator, SelectorTerm, selector_term};
 pub use pod_rules::{PodRules, PodSelector, PodTerm, SpreadConstraint};
 pub use resources::Resources;

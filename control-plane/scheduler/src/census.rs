@@ -260,11 +260,11 @@ impl Census {
         true
     }
 
-    /// Forgets the selections that no rule of a placed pod is about. Who places pods asks for its own again.
-    pub(crate) fn forget_unused(&mut self) {
+    /// Forgets the selections that neither a rule of a placed pod is about, nor one of `asked`.
+    pub(crate) fn forget_unused(&mut self, asked: &BTreeSet<Tally>) {
         self.held.values_mut().for_each(|rules| rules.retain(|_, tally| self.holders.contains_key(tally)));
         self.held.retain(|_, rules| !rules.is_empty());
-        self.selections.retain(|_, tally| self.held.contains_key(tally));
+        self.selections.retain(|_, tally| self.held.contains_key(tally) || asked.contains(tally));
         self.by_key.values_mut().for_each(|known| known.retain(|one| self.selections.contains_key(one)));
         self.by_key.retain(|_, known| !known.is_empty());
         let used: BTreeSet<Tally> = self.selections.values().chain(self.holders.keys()).copied().collect();

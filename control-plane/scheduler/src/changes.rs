@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::snapshot::NodeId;
 
-/// Changes that are remembered. Who has seen fewer ranks all nodes anew.
+/// Changes that are remembered at least. Who has seen fewer ranks all nodes anew.
 const REMEMBERED: usize = 4096;
 
 /// How much of the changes somebody has seen.
@@ -29,22 +29,28 @@ pub(crate) struct Changes {
     /// Changes that are forgotten.
     forgotten: u64,
     nodes: VecDeque<(NodeId, Changed)>,
+    remembered: usize,
 }
 
 impl Default for Changes {
     fn default() -> Self {
         // Nobody has seen anything of the first era: a position begins in none.
-        Self { era: 1, forgotten: 0, nodes: VecDeque::new() }
+        Self { era: 1, forgotten: 0, nodes: VecDeque::new(), remembered: REMEMBERED }
     }
 }
 
 impl Changes {
     pub(crate) fn note(&mut self, node: NodeId, what: Changed) {
         self.nodes.push_back((node, what));
-        if self.nodes.len() > REMEMBERED {
+        if self.nodes.len() > self.remembered {
             self.nodes.pop_front();
             self.forgotten += 1;
         }
+    }
+
+    /// There are so many nodes. Ranking all of them is to cost no more than the changes that were missed.
+    pub(crate) fn remember(&mut self, nodes: usize) {
+        self.remembered = self.remembered.max(nodes);
     }
 
     /// Rules over many nodes count other pods, so they may say something else of all.

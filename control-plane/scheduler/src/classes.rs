@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use xebec_api::fit::Demand;
+use xebec_api::fit::{Demand, DeviceNeed, DeviceSearch};
 use xebec_api::scheduler_profiles::Profile;
 
 use crate::compared::Compared;
 use crate::decision::{Reasons, Unfit};
-use crate::ranking::Ranking;
+use crate::ranking::{Ranking, only_node};
 use crate::term::Term;
 
-/// Classes that are kept. Each holds some 100 bytes a node.
-const MOST: usize = 64;
+/// Classes that are kept; then the half that was asked for last stays. Each holds some 100 bytes a node.
+const MOST: usize = 128;
 /// So many classes for one node count as one: a DaemonSet's pods are not to push out the others.
 const SMALL: usize = 64;
 
@@ -26,6 +26,21 @@ pub(crate) struct Class {
     pub(crate) refusal: Option<Refusal>,
     /// Where room could be made for the last one that found no node.
     pub(crate) compared: Option<Compared>,
+    /// Where there were devices for the last one.
+    devices: Option<DeviceSearch>,
+    size: usize,
+    /// When it was last asked for.
+    asked: u64,
+}
+
+impl Class {
+    /// The nodes that have got or lost devices for these pods since the last one.
+    pub(crate) fn take_devices(&mut self, demand: &Demand) -> Vec<Arc<str>> {
+        let now =
+            demand.devices.iter().find_map(|need| if let DeviceNeed::Searched(now) = need { Some(now) } else { None });
+        let before = std::mem::replace(&mut self.devices, now.cloned());
+        now.zip(before).map(|(now, before)| now.changed_since(&before).cloned().collect()).unwrap_or_default()
+    }
 }
 
 pub(crate) struct Refusal {
@@ -43,7 +58,8 @@ type Terms = (Vec<Term>, Arc<Profile>);
 pub(crate) struct Classes {
     known: BTreeMap<Demand, BTreeMap<Terms, Class>>,
     size: usize,
-    last: u64,
+    /// Counts questions.
+    asked: u64,
     pub(crate) batch: u64,
 }
 
@@ -52,9 +68,24 @@ impl Classes {
         self.size >= MOST * SMALL
     }
 
-    pub(crate) fn clear(&mut self) {
-        self.known.clear();
-        self.size = 0;
+    /// Forgets those that were not asked for lately.
+    pub(crate) fn halve(&mut self) {
+        let all = self.known.values().flat_map(BTreeMap::values);
+        let sizes: BTreeMap<u64, usize> = all.map(|class| (class.asked, class.size)).collect();
+        let mut forgotten = 0;
+        for (asked, size) in sizes {
+            if self.size <= MOST * SMALL / 2 {
+                break;
+            }
+            (forgotten, self.size) = (asked, self.size - size);
+        }
+        self.known.values_mut().for_each(|classes| classes.retain(|_, class| class.asked > forgotten));
+        self.known.retain(|_, classes| !classes.is_empty());
+    }
+
+    /// The rules over many nodes that any of them has.
+    pub(crate) fn terms(&self) -> impl Iterator<Item = &Term> {
+        self.known.values().flat_map(BTreeMap::keys).flat_map(|(terms, _)| terms)
     }
 
     pub(crate) fn of(&mut self, demand: &Demand, terms: Vec<Term>, profile: &Arc<Profile>) -> &mut Class {
@@ -62,11 +93,37 @@ impl Classes {
             self.known.insert(demand.clone(), BTreeMap::new());
         }
         let classes = self.known.get_mut(demand).expect("it was put there");
-        classes.entry((terms, profile.clone())).or_insert_with_key(|(terms, profile)| {
-            self.size += if demand.meant_for().is_some() && terms.is_empty() { 1 } else { SMALL };
-            self.last += 1;
-            let ranking = Ranking::new(terms.clone(), profile.clone());
-            Class { number: self.last, ranking, reasons: None, refusal: None, compared: None }
-        })
+        self.asked += 1;
+        let class = classes.entry((terms, profile.clone())).or_insert_with_key(|(terms, profile)| {
+            let size = if only_node(demand, terms).is_some() { 1 } else { SMALL };
+            self.size += size;
+            let (number, ranking) = (self.asked, Ranking::new(terms.clone(), profile.clone()));
+            Class { number, ranking, reasons: None, refusal: None, compared: None, devices: None, size, asked: 0 }
+        });
+        class.asked = self.asked;
+        class
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_class_that_is_asked_for_outlasts_many_others() {
+        let mut classes = Classes::default();
+        let mut number = |group: u64| {
+            if classes.is_full() {
+                classes.halve();
+            }
+            classes.of(&Demand { group, ..Demand::default() }, Vec::new(), Profile::standard()).number
+        };
+        let (busy, idle) = (number(0), number(1));
+        for other in 2..1_000 {
+            number(other);
+            assert_eq!(number(0), busy);
+        }
+        assert_ne!(number(1), idle);
+        assert!(classes.known.len() <= MOST);
     }
 }

@@ -61,9 +61,7 @@ impl Ranking {
 
     /// Takes in what has changed since it was last asked.
     pub(crate) fn catch_up(&mut self, demand: &Demand, snapshot: &Snapshot) {
-        // Without rules over many nodes no other matters to a pod that is for one of them.
-        let only = demand.meant_for().filter(|_| self.terms.is_empty());
-        match (only, snapshot.changes.since(self.seen)) {
+        match (only_node(demand, &self.terms), snapshot.changes.since(self.seen)) {
             (Some(name), _) => self.begin(demand, snapshot, snapshot.find(name).map_or(0..0, |id| id..id + 1)),
             (None, None) => self.begin(demand, snapshot, 0..snapshot.capacity()),
             (None, Some(changed)) => {
@@ -170,6 +168,11 @@ impl Ranking {
             crowd: term::crowd(self.views(class)),
         }
     }
+}
+
+/// The node that a pod is for, if no other matters to it: it has no rules over many nodes.
+pub(crate) fn only_node<'a>(demand: &'a Demand, terms: &[Term]) -> Option<&'a str> {
+    demand.meant_for().filter(|_| terms.is_empty())
 }
 
 impl NodeClass {

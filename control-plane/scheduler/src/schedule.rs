@@ -1,5 +1,6 @@
 //! Scheduling a batch of pods.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use xebec_api::fit::Demand;
@@ -8,6 +9,7 @@ use xebec_api::scheduler_profiles::{Plugin, Profile};
 use xebec_api::{Meta, Object};
 
 use crate::census::Identity;
+use crate::changes::Changed;
 use crate::classes::{Class, Classes, Refusal};
 use crate::decision::{Decision, Preemption, Reason, Reasons, Unfit, Victim};
 use crate::preemption::{self, Plan};
@@ -63,13 +65,14 @@ impl Snapshot {
         let Candidate { meta, pod, demand, .. } = *candidate;
         let nominated = self.withdraw(candidate);
         if classes.is_full() {
-            classes.clear();
-            self.topologies.clear();
-            self.census.forget_unused();
+            self.forget_idle(classes);
         }
         let terms = self.terms(candidate);
         let batch = classes.batch;
         let class = classes.of(demand, terms, candidate.profile);
+        for node in class.take_devices(demand) {
+            self.find(&node).into_iter().for_each(|id| self.changes.note(id, Changed::Contents));
+        }
         class.ranking.catch_up(demand, self);
         let kept = nominated.filter(|id| class.ranking.accepts(*id));
         if let Some(id) = kept.or_else(|| class.ranking.best()) {
@@ -84,6 +87,14 @@ impl Snapshot {
             Some(last) => Decision::Unfit { class: class.number, why: last.why.clone() },
             None => self.refuse(candidate, class, batch),
         }
+    }
+
+    /// Makes room for more classes, and counts no longer what only the forgotten ones asked about.
+    fn forget_idle(&mut self, classes: &mut Classes) {
+        classes.halve();
+        let labels: BTreeSet<&str> = classes.terms().map(|term| term.topology_key.as_str()).chain([ZONE]).collect();
+        self.topologies.retain(|label, _| labels.contains(label.as_str()));
+        self.census.forget_unused(&classes.terms().flat_map(|term| &term.counted).map(|(tally, _)| *tally).collect());
     }
 
     /// Gives up the room that is kept for a pod, and says where that is.

@@ -58,8 +58,6 @@ pub struct Snapshot {
     ids: BTreeMap<Arc<str>, NodeId>,
     /// How many of them have a Node object.
     pub(crate) offering: usize,
-    /// Grows whenever a node comes, goes or gets other labels.
-    pub(crate) era: u64,
     /// The node and priority of each pod, by its uid.
     pods: BTreeMap<Arc<str>, (NodeId, i32)>,
     /// The pods of each node, the least important first.
@@ -101,7 +99,6 @@ impl Snapshot {
         }
         let before = state.offer.replace(Arc::new(offer));
         self.offering += usize::from(before.is_none());
-        self.era += u64::from(before.is_none_or(|before| before.labels != *labels));
         self.note_offer(id, Some(labels));
         Effect::MayFit
     }
@@ -111,7 +108,6 @@ impl Snapshot {
         let Some(&id) = self.ids.get(name) else { return Effect::None };
         let was_there = self.node_mut(id).offer.take().is_some();
         self.offering -= usize::from(was_there);
-        self.era += 1;
         self.drop_if_unused(id);
         self.note_offer(id, None);
         Effect::PodGone
@@ -328,6 +324,7 @@ impl Snapshot {
             None => {
                 self.nodes.push(state);
                 self.residents.push(Residents::new());
+                self.changes.remember(self.nodes.len());
                 self.nodes.len() - 1
             }
         };

@@ -68,7 +68,7 @@ impl DeviceClaims {
     }
 
     pub(super) fn needs(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceNeed>, String> {
-        let needs = self.devices.needs(pod, snapshot);
+        let needs = self.devices.search(pod, snapshot);
         if needs.is_err() {
             self.refused.insert(pod.uid.into());
         } else {

@@ -1,12 +1,14 @@
-//! On which nodes there are devices for claims of one kind. A node is looked at again only if what can be had there has changed.
+//! On which nodes there are devices for claims of one kind. A node is looked at again only if it has changed, or what can be had there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use xebec_api::fit::DeviceNeed;
+use xebec_api::fit::{DeviceSearch, Found};
 
 use super::plan::Stop;
+use crate::changes::{Changed, Position};
 use crate::node::{NodeState, Offer};
+use crate::snapshot::{NodeId, Snapshot};
 
 /// Kinds of claims that are kept. Each holds some 100 bytes a node.
 const MOST: usize = 64;
@@ -16,32 +18,23 @@ const MOST_VAIN: usize = 4;
 /// What all claims of a pod that have no devices yet ask for.
 type ClaimSpecs = Vec<Arc<[u8]>>;
 
-/// What was found for a node.
-struct NodeFit {
-    when: u64,
-    /// The node as it was.
-    offer: Option<Arc<Offer>>,
-    /// `None`: there are too many ways to give devices.
-    fits: Option<bool>,
-}
-
 /// What was found for a wish.
 struct CachedFits {
-    nodes: BTreeMap<Arc<str>, NodeFit>,
-    need: DeviceNeed,
-    /// Up to which change of devices, and in which era of the nodes, that is so; `None`: nodes were left out.
-    until: Option<(u64, u64)>,
+    search: DeviceSearch,
+    /// The nodes that it speaks of, as they were.
+    nodes: BTreeMap<NodeId, (Arc<str>, Arc<Offer>)>,
+    seen: Position,
+    /// The nodes whose devices have changed since, or that were left out; `None`: all.
+    stale: Option<BTreeSet<Arc<str>>>,
+    /// When it was last asked for.
+    asked: u64,
 }
 
 #[derive(Default)]
 pub(super) struct Fits {
-    /// Counts changes of devices.
-    now: u64,
-    /// The last change that concerned all nodes.
-    all: u64,
-    /// The last one that concerned a single node.
-    single: BTreeMap<Arc<str>, u64>,
     known: BTreeMap<ClaimSpecs, CachedFits>,
+    /// Counts questions.
+    asked: u64,
     /// Whether nodes were left out since somebody asked.
     has_left: bool,
 }
@@ -49,87 +42,146 @@ pub(super) struct Fits {
 impl Fits {
     /// What can be had from these nodes has changed; `None`: from any.
     pub(super) fn change<'n>(&mut self, nodes: Option<impl IntoIterator<Item = &'n Arc<str>>>) {
-        self.now += 1;
-        match nodes {
-            Some(nodes) => self.single.extend(nodes.into_iter().map(|node| (node.clone(), self.now))),
-            None => {
-                self.all = self.now;
-                self.single.clear();
+        let nodes: Option<Vec<&Arc<str>>> = nodes.map(Vec::from_iter);
+        for known in self.known.values_mut() {
+            match (&mut known.stale, &nodes) {
+                // Nodes come and go, and nobody may ask again.
+                (Some(stale), Some(nodes)) if stale.len() <= known.nodes.len() => {
+                    stale.extend(nodes.iter().copied().cloned())
+                }
+                (stale, _) => *stale = None,
             }
         }
     }
 
-    fn is_current(&self, found: &NodeFit, node: &NodeState) -> bool {
-        let changed = self.single.get(&node.name).copied().unwrap_or_default().max(self.all);
-        let is_same = match (&found.offer, &node.offer) {
-            (Some(before), Some(now)) => Arc::ptr_eq(before, now),
-            _ => false,
-        };
-        is_same && found.when >= changed
-    }
-
-    /// The nodes that have devices for all of a wish; `look` says so of one. `era` is that of the nodes.
-    pub(super) fn nodes<'n>(
+    /// The nodes that have devices for all of a wish; `look` says so of one, or that there are too many ways to give them.
+    pub(super) fn nodes(
         &mut self,
         wish: ClaimSpecs,
-        era: u64,
-        nodes: impl Iterator<Item = &'n NodeState>,
-        mut look: impl FnMut(&NodeState) -> Result<Option<bool>, Stop>,
-    ) -> Result<DeviceNeed, String> {
-        let until = Some((self.now, era));
-        if let Some(known) = self.known.get(&wish).filter(|known| known.until == until) {
-            return Ok(known.need.clone());
+        snapshot: &Snapshot,
+        look: impl FnMut(&NodeState) -> Result<Option<bool>, Stop>,
+    ) -> Result<DeviceSearch, String> {
+        self.asked += 1;
+        let mut known = self.known.remove(&wish).unwrap_or_else(|| CachedFits::new(self.asked));
+        known.asked = self.asked;
+        let due = known.take_due(snapshot);
+        let left = known.look_at(due.into_iter().filter_map(|id| Some((id, snapshot.offer(id)?.0))), look)?;
+        self.has_left |= !left.is_empty();
+        known.stale = Some(left);
+        if self.known.len() >= MOST {
+            let oldest = self.known.values().map(|other| other.asked).min();
+            self.known.retain(|_, other| Some(other.asked) != oldest);
         }
-        if self.known.len() >= MOST && !self.known.contains_key(&wish) {
-            self.known.clear();
-        }
-        let mut before = self.known.remove(&wish).map(|known| known.nodes).unwrap_or_default();
-        let (mut known, mut free, mut unknown) = (BTreeMap::new(), Vec::new(), Vec::new());
-        let (mut looks, mut vain, mut left) = (0, 0, false);
-        for node in nodes {
-            let found = match before.remove(&node.name).filter(|found| self.is_current(found, node)) {
-                None if !left && vain < MOST_VAIN => {
-                    looks += 1;
-                    let found = self.found(node, look(node), looks == 1)?;
-                    vain += usize::from(found.as_ref().is_none_or(|found| found.fits.is_none()));
-                    found
-                }
-                found => found,
-            };
-            match found.as_ref().and_then(|found| found.fits) {
-                Some(true) => free.push(node.name.clone()),
-                Some(false) => {}
-                None => unknown.push(node.name.clone()),
-            }
-            left |= found.is_none();
-            known.extend(found.map(|found| (node.name.clone(), found)));
-        }
-        self.has_left |= left;
-        free.sort();
-        unknown.sort();
-        let need = DeviceNeed::Free { nodes: free.into(), unknown: unknown.into() };
-        self.known.insert(wish, CachedFits { nodes: known, need: need.clone(), until: until.filter(|_| !left) });
-        Ok(need)
-    }
-
-    /// `None`: this and the looks before it have taken too long together. One that does so alone always will.
-    fn found(
-        &self,
-        node: &NodeState,
-        fits: Result<Option<bool>, Stop>,
-        is_alone: bool,
-    ) -> Result<Option<NodeFit>, String> {
-        let fits = match fits {
-            Ok(fits) => fits,
-            Err(Stop::TooMuch) if is_alone => None,
-            Err(Stop::TooMuch) => return Ok(None),
-            Err(Stop::Refused(why)) => return Err(why),
-        };
-        Ok(Some(NodeFit { when: self.now, offer: node.offer.clone(), fits }))
+        Ok(self.known.entry(wish).or_insert(known).search.clone())
     }
 
     /// Whether nodes were left out since this was last asked: the next look goes on with them.
     pub(super) fn take_left(&mut self) -> bool {
         std::mem::take(&mut self.has_left)
+    }
+}
+
+impl CachedFits {
+    fn new(number: u64) -> Self {
+        let search = DeviceSearch::new(number);
+        Self { search, nodes: BTreeMap::new(), seen: Position::default(), stale: None, asked: number }
+    }
+
+    /// Forgets the nodes that have changed or gone, and gives all that are to be looked at.
+    fn take_due(&mut self, snapshot: &Snapshot) -> BTreeSet<NodeId> {
+        let mut due: BTreeSet<NodeId> = match snapshot.changes.since(self.seen) {
+            Some(changed) => changed.filter(|(_, what)| *what == Changed::Offer).map(|(id, _)| id).collect(),
+            None => (0..snapshot.capacity()).collect(),
+        };
+        self.seen = snapshot.changes.position();
+        due.retain(|id| {
+            let now = snapshot.offer(*id).map(|(_, offer)| offer);
+            !self.nodes.get(id).zip(now).is_some_and(|((_, before), now)| std::ptr::eq(&**before, now))
+        });
+        for (name, _) in due.iter().filter_map(|id| self.nodes.remove(id)) {
+            self.search.set(&name, None);
+        }
+        match self.stale.take() {
+            Some(stale) => due.extend(stale.iter().filter_map(|name| snapshot.find(name))),
+            None => due.extend(0..snapshot.capacity()),
+        }
+        due
+    }
+
+    /// Gives the nodes that are left out, because the looks before them have taken too long.
+    fn look_at<'n>(
+        &mut self,
+        nodes: impl Iterator<Item = (NodeId, &'n NodeState)>,
+        mut look: impl FnMut(&NodeState) -> Result<Option<bool>, Stop>,
+    ) -> Result<BTreeSet<Arc<str>>, String> {
+        let (mut left, mut vain) = (BTreeSet::new(), 0);
+        for (index, (id, node)) in nodes.enumerate() {
+            let fits = match (left.is_empty() && vain < MOST_VAIN).then(|| look(node)) {
+                Some(Ok(fits)) => fits,
+                Some(Err(Stop::Refused(why))) => return Err(why),
+                // One that takes too long alone always will.
+                Some(Err(Stop::TooMuch)) if index == 0 => None,
+                Some(Err(Stop::TooMuch)) | None => {
+                    left.insert(node.name.clone());
+                    None
+                }
+            };
+            vain += usize::from(fits.is_none());
+            self.search.set(&node.name, fits.map_or(Some(Found::Unknown), |fits| fits.then_some(Found::Free)));
+            self.nodes.extend(node.offer.clone().map(|offer| (id, (node.name.clone(), offer))));
+        }
+        Ok(left)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use xebec_api::{Object, StringMap};
+
+    use super::*;
+
+    fn put(snapshot: &mut Snapshot, name: &str, rack: &str) {
+        let node = Object::from_value(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}})).unwrap();
+        snapshot.apply_node(name, &StringMap::from([("rack".to_owned(), rack.to_owned())]), node.node().unwrap());
+    }
+
+    /// What is found where all nodes but `n7` have devices, and at which nodes it looked.
+    fn ask(fits: &mut Fits, snapshot: &Snapshot, wish: u8) -> (DeviceSearch, Vec<String>) {
+        let mut looked = Vec::new();
+        let search = fits.nodes(vec![Arc::from([wish])], snapshot, |node| {
+            looked.push(node.name.to_string());
+            Ok(Some(&*node.name != "n7"))
+        });
+        (search.unwrap(), looked)
+    }
+
+    #[test]
+    fn only_what_has_changed_is_looked_at_again() {
+        let (mut fits, mut snapshot) = (Fits::default(), Snapshot::new());
+        (0..1_000).for_each(|number| put(&mut snapshot, &format!("n{number}"), "a"));
+        let (first, looked) = ask(&mut fits, &snapshot, 0);
+        assert_eq!((looked.len(), first.on("n7"), first.on("n8")), (1_000, None, Some(Found::Free)));
+        fits.change(Some([&Arc::from("n3")]));
+        put(&mut snapshot, "n5", "b");
+        snapshot.remove_node("n8");
+        put(&mut snapshot, "new", "a");
+        let (second, looked) = ask(&mut fits, &snapshot, 0);
+        assert_eq!(looked, ["n3", "n5", "new"]);
+        assert_eq!(second.changed_since(&first).map(|name| &**name).collect::<Vec<_>>(), ["n8", "new"]);
+        fits.change(None::<&[Arc<str>]>);
+        assert_eq!(ask(&mut fits, &snapshot, 0).1.len(), 1_000);
+    }
+
+    #[test]
+    fn a_wish_that_is_asked_for_outlasts_many_others() {
+        let (mut fits, mut snapshot) = (Fits::default(), Snapshot::new());
+        put(&mut snapshot, "n1", "a");
+        ask(&mut fits, &snapshot, 0);
+        for other in 1..=200 {
+            ask(&mut fits, &snapshot, other);
+            assert_eq!(ask(&mut fits, &snapshot, 0).1, [""; 0]);
+        }
+        assert_eq!(fits.known.len(), MOST);
     }
 }

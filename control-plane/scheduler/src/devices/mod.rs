@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::resource::v1::AllocationResult;
-use xebec_api::fit::DeviceNeed;
+use xebec_api::fit::{DeviceNeed, DeviceSearch};
 use xebec_api::{Object, ObjectError};
 
 use crate::decision::Effect;
@@ -141,23 +141,29 @@ impl Devices {
 
     /// What a pod's claims ask of its node; or why no node will do yet, in kube-scheduler's words. What was chosen for them before is to be
     /// given up first.
-    pub fn needs(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceNeed>, String> {
+    pub fn search(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceNeed>, String> {
         let open = self.open(pod)?;
         let states = pod.claims.iter().filter_map(|one| self.claims.get(&one.claim).map(|claim| &claim.state));
         let reach = |state: &State| if let State::Allocated { reach, .. } = state { reach.clone() } else { None };
         let mut needs: Vec<DeviceNeed> = states.filter_map(reach).map(DeviceNeed::Reach).collect();
         if !open.is_empty() {
-            needs.push(self.free(&open, snapshot)?);
+            needs.push(DeviceNeed::Searched(self.free(&open, snapshot)?));
         }
         Ok(needs)
     }
 
+    /// The same with lists of the nodes.
+    pub fn needs(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceNeed>, String> {
+        let listed = |need| if let DeviceNeed::Searched(search) = &need { search.listed() } else { need };
+        Ok(self.search(pod, snapshot)?.into_iter().map(listed).collect())
+    }
+
     /// Where there are devices for all of these.
-    fn free(&mut self, open: &[OpenClaim], snapshot: &Snapshot) -> Result<DeviceNeed, String> {
+    fn free(&mut self, open: &[OpenClaim], snapshot: &Snapshot) -> Result<DeviceSearch, String> {
         let (inventory, taken) = (&self.inventory, &self.taken);
         let (asking, mut matcher) = (asking(open), Matcher::new(&self.classes));
         let wish = open.iter().map(|(.., wants)| wants.spec.clone()).collect();
-        self.fits.nodes(wish, snapshot.era, snapshot.nodes(), |node| {
+        self.fits.nodes(wish, snapshot, |node| {
             let plan = matcher.plan(&asking, &inventory.seen_from(node))?;
             Ok(search::find(&plan, taken).ok().map(|found| found.is_some()))
         })

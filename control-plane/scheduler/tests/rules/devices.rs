@@ -63,7 +63,7 @@ impl Cluster {
         let claims: Vec<PodDeviceClaim> = claims.iter().map(|name| claimed(name)).collect();
         let claimant = DeviceClaimant { uid, claims: &claims };
         self.devices.give_up(uid, claims.iter().map(|one| &one.claim));
-        let needs = match self.devices.needs(claimant, &self.snapshot) {
+        let needs = match self.devices.search(claimant, &self.snapshot) {
             Ok(needs) => needs,
             Err(why) => {
                 assert_eq!(why, expect);

@@ -524,7 +524,7 @@ fn the_same_as_the_reference_while_nodes_come_and_go() {
 /// More kinds of pods come than the scheduler keeps in mind at once.
 #[test]
 fn the_same_as_the_reference_after_much_has_been_forgotten() {
-    (80..82).for_each(|seed| play(&USUAL, seed, 120, 2));
+    (80..82).for_each(|seed| play(&USUAL, seed, 240, 2));
 }
 
 #[test]
