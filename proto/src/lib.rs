@@ -4,12 +4,13 @@
 //! [`tls`], judge those of others with [`verifier`], and join with [`join`]; [`member`] says for whom a peer's certificate is, [`neighbour`]
 //! how nodes know each other, [`session`] when a silent master or agent is lost, [`static_pod`] which uid a pod has that a node has from a
 //! file, [`warnings`] what an answer says beside, [`headers`] what a proxy passes on, [`callers`] who stays when too many ask a node, and
-//! [`metrics`] how it tells what it has counted. [`mod@listen`] opens ports for callers of both families.
+//! [`metrics`] how it tells what it has counted. [`mod@listen`] opens ports for callers of both families, and [`datagrams`] sends many at a time.
 //! [`csi`], [`dra`] and [`plugin_registration`] are what nodes speak with drivers of storage and devices. tonic's types stop in this crate
 //! and at the faces that serve it.
 
 pub mod callers;
 pub mod causes;
+pub mod datagrams;
 pub mod dial;
 pub mod endpoint;
 pub mod headers;

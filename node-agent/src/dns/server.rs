@@ -11,12 +11,15 @@ use std::time::{Duration, Instant};
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use xebec_node_plan::dns::{Answer, Authority, Upstream, Zone};
+use xebec_proto::datagrams::{self, Inbox};
 
 use super::forwarder::Forwarder;
 use super::metrics::QueryInfo;
@@ -96,28 +99,43 @@ impl NameServer {
 
     /// What is known is answered at once. Who asks for more waits beside those that come next; the forwarder bounds how many.
     async fn serve_datagrams(self: Arc<NameServer>, socket: Arc<UdpSocket>) -> io::Result<Infallible> {
-        let (mut packet, mut replies) = (vec![0; LARGEST_REQUEST], Replies::default());
+        let (mut inbox, mut replies, mut ready) = (Inbox::new(LARGEST_REQUEST), Replies::default(), Vec::new());
         loop {
-            let (length, client) = socket.recv_from(&mut packet).await?;
-            let request = &packet[..length];
-            if !self.serves(client.ip()) {
-                continue;
+            socket.async_io(Interest::READABLE, || inbox.receive(&socket)).await?;
+            for (client, request) in inbox.iter() {
+                // Each counts, or a flood would keep other tasks from this thread for many times as long.
+                consume_budget().await;
+                let reply = self.answer_datagram(&socket, &mut replies, client, request).await;
+                ready.extend(reply.map(|reply| (client, reply)));
             }
-            if let Some(reply) = self.repeat(&mut replies, request, client.ip()) {
-                send(&socket, client, &reply).await;
-                continue;
-            }
-            let (server, own) = (self.clone(), request.to_vec());
-            let mut answer = Box::pin(async move { server.answer(&own, client.ip(), Transport::Udp).await });
-            match futures::poll!(&mut answer) {
-                Poll::Ready(Some(Reply { bytes, lasting })) => {
-                    lasting.into_iter().for_each(|kind| replies.put(request, kind, &bytes));
-                    send(&socket, client, &bytes).await;
-                }
-                Poll::Ready(None) => {}
-                Poll::Pending => drop(tokio::spawn(send_later(socket.clone(), client, answer))),
-            }
+            send(&socket, &ready).await;
+            ready.clear();
         }
+    }
+
+    /// The reply, if it is there at once; else it is sent when it is.
+    async fn answer_datagram(
+        self: &Arc<NameServer>,
+        socket: &Arc<UdpSocket>,
+        replies: &mut Replies,
+        client: SocketAddr,
+        request: &[u8],
+    ) -> Option<Vec<u8>> {
+        if !self.serves(client.ip()) {
+            return None;
+        }
+        if let Some(reply) = self.repeat(replies, request, client.ip()) {
+            return Some(reply);
+        }
+        let (server, own) = (self.clone(), request.to_vec());
+        let mut answer = Box::pin(async move { server.answer(&own, client.ip(), Transport::Udp).await });
+        let Poll::Ready(reply) = futures::poll!(&mut answer) else {
+            tokio::spawn(send_later(socket.clone(), client, answer));
+            return None;
+        };
+        let Reply { bytes, lasting } = reply?;
+        lasting.into_iter().for_each(|kind| replies.put(request, kind, &bytes));
+        Some(bytes)
     }
 
     /// The reply that the same request has had since the names last changed.
@@ -267,13 +285,15 @@ fn tasks(processors: usize) -> usize {
 
 async fn send_later(socket: Arc<UdpSocket>, client: SocketAddr, reply: impl Future<Output = Option<Reply>>) {
     if let Some(reply) = reply.await {
-        send(&socket, client, &reply.bytes).await;
+        send(&socket, &[(client, reply.bytes)]).await;
     }
 }
 
-async fn send(socket: &UdpSocket, client: SocketAddr, reply: &[u8]) {
-    if let Err(error) = socket.send_to(reply, client).await {
-        tracing::debug!(%client, %error, "a DNS answer could not be sent");
+async fn send(socket: &UdpSocket, mut replies: &[(SocketAddr, Vec<u8>)]) {
+    while let Some((client, _)) = replies.first() {
+        let sent = socket.async_io(Interest::WRITABLE, || datagrams::send(socket, replies)).await;
+        let sent = sent.inspect_err(|error| tracing::debug!(%client, %error, "a DNS answer could not be sent"));
+        replies = replies.get(sent.unwrap_or_default().max(1)..).unwrap_or_default();
     }
 }
 

@@ -5,13 +5,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use xebec_proto::datagrams::{self, Inbox};
 
 use super::services::name;
 use super::traffic::{until, within};
 use crate::load::{Figures, micros};
 
 /// Questions under way.
-const WINDOW: u16 = 64;
+const WINDOW: usize = 64;
 /// An answer that takes longer is lost.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// For a name that is new.
@@ -52,22 +53,24 @@ fn open(way: QueryRoute) -> Result<UdpSocket> {
     Ok(socket)
 }
 
-/// Questions are numbered, and ask for the Services in turn.
+/// Questions are numbered, and ask for the Services in turn. Many are sent and received at a time, or this thread would be what is measured.
 fn converse(way: QueryRoute, services: usize, time: Duration) -> Result<Figures> {
-    let socket = open(way)?;
-    let begin = Instant::now();
-    let mut sent = vec![begin; usize::from(u16::MAX) + 1];
-    let send = |id: u16, sent: &mut [Instant]| {
-        sent[usize::from(id)] = Instant::now();
-        socket.send(&question(id, &name(usize::from(id) % services))).context("ask").map(drop)
-    };
-    (0..WINDOW).try_for_each(|id| send(id, &mut sent))?;
-    let (mut next, mut took, mut answer) = (WINDOW, Vec::new(), [0; 1500]);
+    let (socket, mut inbox) = (open(way)?, Inbox::new(1500));
+    let questions: Vec<Vec<u8>> = (0..services).map(|number| question(0, &name(number))).collect();
+    let (begin, mut ids, mut took) = (Instant::now(), (0..=u16::MAX).cycle(), Vec::new());
+    let (mut sent, mut open) = (vec![begin; usize::from(u16::MAX) + 1], 0);
     while begin.elapsed() < time {
-        let length = socket.recv(&mut answer).with_context(|| format!("{} does not answer", way.to))?;
-        took.push(micros(sent[usize::from(answered(&answer[..length])?)].elapsed()));
-        send(next, &mut sent)?;
-        next = next.wrapping_add(1);
+        let ask = |id: u16| {
+            sent[usize::from(id)] = Instant::now();
+            (way.to, [&id.to_be_bytes(), &questions[usize::from(id) % services][2..]].concat())
+        };
+        let next: Vec<_> = ids.by_ref().take(WINDOW.saturating_sub(open)).map(ask).collect();
+        open += datagrams::send(&socket, &next).context("ask")?;
+        inbox.receive(&socket).with_context(|| format!("{} does not answer", way.to))?;
+        for (_, answer) in inbox.iter() {
+            took.push(micros(sent[usize::from(answered(answer)?)].elapsed()));
+            open = open.saturating_sub(1);
+        }
     }
     Ok(Figures::new(took, begin.elapsed()))
 }
