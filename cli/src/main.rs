@@ -136,7 +136,7 @@ fn start(arguments: Arguments) -> anyhow::Result<ExitCode> {
     code
 }
 
-/// Daemons use every core; a client needs one thread.
+/// Daemons use every core, the proxy by threads of its own; a client needs one thread.
 fn runtime(command: &Command) -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = match command {
         Command::Server(_) | Command::Agent(_) | Command::Ingress | Command::Dev(_) => {
@@ -144,6 +144,9 @@ fn runtime(command: &Command) -> std::io::Result<tokio::runtime::Runtime> {
         }
         _ => tokio::runtime::Builder::new_current_thread(),
     };
+    if matches!(command, Command::Ingress) {
+        builder.worker_threads(2);
+    }
     builder.enable_all().build()
 }
 

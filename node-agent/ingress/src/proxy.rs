@@ -4,7 +4,7 @@
 //! listener ─▶ exchange: asked (whose is it, may it?) ─▶ attempts ─▶ forward ─▶ peers, connect ─▶ pod
 //!  ▲   ▲  │       client, headers, redirect, cors, mirror              │ upload: the request's body; copies of it
 //!  │   │  └▶ hello (over TLS: for whom?) ─▶ stream ─▶ peers ─▶ pod     └ download: the answer's; or a tunnel
-//!  │ connections
+//!  │ connections, workers
 //! entry points ─▶ datagrams: flows ─▶ pod
 //! ```
 //!
@@ -48,9 +48,12 @@ mod tests;
 mod tls;
 mod tunnel;
 mod upload;
+mod workers;
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -60,7 +63,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use crate::table::{Backend, ConnectionRoute, EntryPoint, Table};
@@ -72,6 +75,7 @@ use listener::Listener;
 use metrics::Metrics;
 use peers::Peers;
 use resolver::Resolver;
+use workers::Workers;
 
 /// Whoever asks whether something was heard waits for it no longer.
 const HEARD: Duration = Duration::from_secs(2);
@@ -116,6 +120,9 @@ pub enum StartError {
     /// Of the listener for HTTP.
     #[error("cannot find out where clients connect")]
     Address(#[source] std::io::Error),
+    /// One for each processor.
+    #[error("cannot start threads for connections")]
+    Threads(#[source] std::io::Error),
 }
 
 /// What all connections share.
@@ -146,6 +153,7 @@ struct Shared {
     /// Whatever is open still is closed.
     over: CancellationToken,
     tasks: TaskTracker,
+    workers: Workers,
 }
 
 /// A proxy that runs.
@@ -154,12 +162,16 @@ pub struct Proxy {
     config: Config,
     /// What goes on until the very end.
     keeping: [JoinHandle<()>; 2],
+    _ends_workers: DropGuard,
 }
 
 impl Proxy {
     /// Starts to take connections. It is ready once it has a table.
     pub fn start(listeners: Listeners, config: Config) -> Result<Proxy, StartError> {
         let address = listeners.http.local_addr().map_err(StartError::Address)?;
+        let over = CancellationToken::new();
+        let ends_workers = over.clone().drop_guard();
+        let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
         let shared = Arc::new(Shared {
             table: ArcSwap::default(),
             peers: Peers::default(),
@@ -177,7 +189,8 @@ impl Proxy {
             ending: CancellationToken::new(),
             draining: CancellationToken::new(),
             closing: CancellationToken::new(),
-            over: CancellationToken::new(),
+            workers: Workers::start(threads, &over).map_err(StartError::Threads)?,
+            over,
             tasks: TaskTracker::new(),
         });
         for (entry_point, socket) in [(EntryPoint::Http, listeners.http), (EntryPoint::Https, listeners.https)] {
@@ -187,7 +200,7 @@ impl Proxy {
         }
         let status = tokio::spawn(status::run(shared.clone(), listeners.status));
         let sweeping = tokio::spawn(sweep(shared.clone()));
-        Ok(Proxy { shared, config, keeping: [status, sweeping] })
+        Ok(Proxy { shared, config, keeping: [status, sweeping], _ends_workers: ends_workers })
     }
 
     /// From now on, requests are led by this table.
@@ -225,7 +238,6 @@ impl Proxy {
 impl Drop for Proxy {
     fn drop(&mut self) {
         self.keeping.iter().for_each(JoinHandle::abort);
-        self.shared.over.cancel();
         self.shared.closing.cancel();
     }
 }

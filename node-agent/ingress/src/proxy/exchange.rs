@@ -1,5 +1,6 @@
 //! One request and its answer: whose it is, whether it may, and then a pod's or the proxy's own words.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use http::header::{HOST, ORIGIN, SET_COOKIE, STRICT_TRANSPORT_SECURITY};
@@ -164,13 +165,9 @@ impl Exchange {
         let (mut parts, _) = answer.into_parts();
         headers::back(&mut parts.headers, None);
         headers::set_upgrade(&mut parts.headers, protocol);
-        let (over, read_timeout) = (self.shared.over.clone(), found.route.options.read_timeout);
-        let tasks = self.shared.tasks.clone();
+        let (tasks, read_timeout) = (self.shared.tasks.clone(), found.route.options.read_timeout);
         tasks.spawn(async move {
-            tokio::select! {
-                () = over.cancelled() => {}
-                () = tunnel::join(client, pod, read_timeout) => {}
-            }
+            tunnel::join(client, pod, read_timeout).await;
             drop((self.busy, work));
         });
         Ok(Response::from_parts(parts, Download::text(String::new())))
@@ -207,15 +204,15 @@ impl RoutedRequest {
     ) -> Result<Request<Upload>, Refusal> {
         let is_http2 = is_http2(speaks);
         headers::onward(&mut parts.headers, client, &self.asked.authority, is_http2);
-        let mut authority = self.asked.authority.clone();
+        let mut authority = Cow::Borrowed(&self.asked.authority);
         if let Some(filters) = &self.found.filters {
             change_headers(&mut parts.headers, &filters.request);
             if let Some(host) = &filters.host {
-                authority = host.parse().map_err(|_| self.no_backend())?;
+                authority = Cow::Owned(host.parse().map_err(|_| self.no_backend())?);
             }
-        }
-        if let Some(host) = parts.headers.get_mut(HOST) {
-            *host = HeaderValue::from_str(authority.as_str()).map_err(|_| Refusal::Malformed)?;
+            if let Some(host) = parts.headers.get_mut(HOST) {
+                *host = HeaderValue::from_str(authority.as_str()).map_err(|_| Refusal::Malformed)?;
+            }
         }
         headers::frame(&mut parts.headers, body.size_hint().exact(), is_http2);
         let mut request = Request::new(body);

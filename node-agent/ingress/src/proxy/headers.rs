@@ -7,7 +7,9 @@ use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use xebec_proto::headers::{drop_of_one_connection, words};
 
-use super::client::Client;
+use super::client::{Client, FORWARDED_FOR, FORWARDED_HOST, FORWARDED_PORT, FORWARDED_PROTO};
+
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Makes a client's headers ready for a pod, which speaks HTTP/2 or not.
 pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Authority, is_http2: bool) {
@@ -26,22 +28,22 @@ pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Author
     if takes_trailers && is_http2 {
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
-    let scheme = if client.is_secure { "https" } else { "http" };
-    let (address, port, authority) = (client.address.to_string(), client.port.to_string(), authority.as_str());
+    let scheme = HeaderValue::from_static(if client.is_secure { "https" } else { "http" });
+    let (address, host) =
+        (HeaderValue::try_from(client.address.to_string()), HeaderValue::from_str(authority.as_str()));
+    let (address, host) = (address.ok(), host.ok());
     let told = [
-        ("x-forwarded-for", address.as_str()),
-        ("x-forwarded-host", authority),
-        ("x-forwarded-port", port.as_str()),
-        ("x-forwarded-proto", scheme),
-        ("x-real-ip", address.as_str()),
+        (FORWARDED_FOR, address.clone()),
+        (FORWARDED_HOST, host.clone()),
+        (FORWARDED_PORT, Some(client.port.into())),
+        (FORWARDED_PROTO, Some(scheme)),
+        (REAL_IP, address),
+        // HTTP/2 has the host in the request's target.
+        (HOST, host.filter(|_| !is_http2)),
     ];
-    // HTTP/2 has the host in the request's target.
-    let host = (!is_http2).then_some(("host", authority));
     headers.remove(HOST);
-    for (name, value) in told.into_iter().chain(host) {
-        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::from_str(value)) {
-            headers.insert(name, value);
-        }
+    for (name, value) in told.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+        headers.insert(name, value);
     }
 }
 
@@ -83,8 +85,10 @@ pub(super) fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
 /// Whether only a proxy has this to say. Many servers take `X_Forwarded_For` for the same header; and what `Proxy` says, some take for a
 /// setting of theirs.
 fn is_claim(name: &HeaderName) -> bool {
-    let name = name.as_str().replace('_', "-");
-    name.starts_with("x-forwarded-") || ["forwarded", "proxy", "x-real-ip", "x-scheme"].contains(&name.as_str())
+    let name = name.as_str().bytes().map(|letter| if letter == b'_' { b'-' } else { letter });
+    let begins = |with: &str| name.clone().take(with.len()).eq(with.bytes());
+    begins("x-forwarded-")
+        || ["forwarded", "proxy", "x-real-ip", "x-scheme"].iter().any(|one| name.clone().eq(one.bytes()))
 }
 
 /// HTTP/2 may send each cookie in a header of its own; HTTP/1.1 has one for all.

@@ -5,6 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use http::header::CONNECTION;
 use http::{HeaderValue, Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
@@ -78,13 +80,8 @@ pub(super) async fn run(shared: Arc<Shared>, listener: Listener) {
         };
         let client = Client::new(from.ip().to_canonical(), entry_point);
         let connection = Connection { shared: shared.clone(), slot, client, closing: closing.clone() };
-        let (over, tls) = (shared.over.clone(), tls.clone());
-        shared.tasks.spawn(async move {
-            tokio::select! {
-                () = over.cancelled() => {}
-                () = connection.serve(tcp, tls) => {}
-            }
-        });
+        let tls = tls.clone();
+        shared.workers.serve(&shared.tasks, tcp, move |tcp| connection.serve(tcp, tls));
     }
 }
 
@@ -181,14 +178,17 @@ impl Connection {
         let Connection { shared, slot, client, closing } = self;
         let requests = slot.clone();
         let service = service_fn(move |request: Request<Incoming>| {
-            answer(Exchange { shared: shared.clone(), client, busy: requests.begin() }, request)
+            // It has kilobytes, which would be copied again and again on the way into its task.
+            Box::pin(answer(Exchange { shared: shared.clone(), client, busy: requests.begin() }, request))
         });
         let builder = http();
         let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         let mut serving = std::pin::pin!(serving);
+        // So it is asked only when it has news, and not at each step of each request.
+        let mut ending = FuturesUnordered::from_iter([over(&slot, &closing)]);
         let ended = tokio::select! {
             ended = serving.as_mut() => ended,
-            () = over(&slot, &closing) => {
+            _ = ending.next() => {
                 serving.as_mut().graceful_shutdown();
                 tokio::select! {
                     ended = serving.as_mut() => ended,
@@ -205,9 +205,11 @@ impl Connection {
 /// The answer to a request. While the proxy drains, it is the last one on its connection, and says so. HTTP/2 says that by itself (GOAWAY)
 /// when the listener closes.
 async fn answer(exchange: Exchange, request: Request<Incoming>) -> Result<Response<Download>, Infallible> {
-    let (draining, is_http2) = (exchange.shared.draining.clone(), request.version() == Version::HTTP_2);
+    let of_http1 = (request.version() != Version::HTTP_2).then(|| exchange.shared.clone());
     let mut answer = exchange.answer(request).await;
-    if draining.is_cancelled() && !is_http2 && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+    if of_http1.is_some_and(|shared| shared.draining.is_cancelled())
+        && answer.status() != StatusCode::SWITCHING_PROTOCOLS
+    {
         answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     Ok(answer)

@@ -3,10 +3,11 @@
 //! A connection is kept when its answer is through, for the next request; one to a pod that is no endpoint any more is not. A pod that could
 //! not be reached gets no requests for a while, unless there is no other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use hyper::client::conn::{http1, http2};
@@ -25,7 +26,7 @@ const KEPT: Duration = Duration::from_secs(60);
 /// The same for a request that cannot be repeated: it would be lost if the pod closed the connection at this very moment. No server does it
 /// so soon.
 const FRESH: Duration = Duration::from_secs(1);
-/// Connections to one pod that are kept.
+/// Connections to one pod that each thread keeps.
 const MOST_KEPT: usize = 64;
 /// Requests that share a connection. Some servers take no more at once, and whatever comes then waits for the others to end.
 const MOST_SHARING: usize = 100;
@@ -82,8 +83,8 @@ pub(super) struct Peer {
 /// The connections that are there for the next request.
 #[derive(Default)]
 struct ConnectionPool {
-    /// The one that was used last is the last.
-    idle: Vec<(Instant, http1::SendRequest<Upload>)>,
+    /// By the thread that has made them, and reads and writes them. The one that was used last is the last.
+    idle: HashMap<ThreadId, Vec<(Instant, http1::SendRequest<Upload>)>>,
     /// With what each request that uses it holds too.
     shared: Vec<(http2::SendRequest<Upload>, Arc<()>)>,
     shunned: Option<Instant>,
@@ -111,7 +112,8 @@ impl Peer {
             return Some(Sender::Http2(sender.clone(), users.clone()));
         }
         let age = if is_repeatable { KEPT } else { FRESH };
-        while let Some((_, sender)) = kept.idle.pop_if(|(since, _)| since.elapsed() < age) {
+        let idle = kept.idle.get_mut(&thread::current().id())?;
+        while let Some((_, sender)) = idle.pop_if(|(since, _)| since.elapsed() < age) {
             if sender.is_ready() {
                 return Some(Sender::Http1(sender));
             }
@@ -122,7 +124,9 @@ impl Peer {
     /// Keeps a connection once it can take the next request.
     pub(super) fn keep(self: &Arc<Self>, sender: Sender) {
         match sender {
-            Sender::Http1(sender) => drop(tokio::spawn(self.clone().put(sender))),
+            // A small answer is through by the time that its head is looked at.
+            Sender::Http1(sender) if sender.is_ready() => self.put(sender),
+            Sender::Http1(sender) => drop(tokio::spawn(self.clone().put_when_ready(sender))),
             Sender::Http2(sender, users) => {
                 let mut kept = self.kept();
                 let is_there = kept.shared.iter().any(|(_, others)| Arc::ptr_eq(others, &users));
@@ -133,13 +137,18 @@ impl Peer {
         }
     }
 
-    async fn put(self: Arc<Self>, mut sender: http1::SendRequest<Upload>) {
-        if sender.ready().await.is_err() {
-            return;
+    async fn put_when_ready(self: Arc<Self>, mut sender: http1::SendRequest<Upload>) {
+        if sender.ready().await.is_ok() {
+            self.put(sender);
         }
+    }
+
+    fn put(&self, sender: http1::SendRequest<Upload>) {
         let mut kept = self.kept();
-        if !kept.is_gone && kept.idle.len() < MOST_KEPT {
-            kept.idle.push((Instant::now(), sender));
+        let is_gone = kept.is_gone;
+        let idle = kept.idle.entry(thread::current().id()).or_default();
+        if !is_gone && idle.len() < MOST_KEPT {
+            idle.push((Instant::now(), sender));
         }
     }
 
@@ -159,7 +168,9 @@ impl Peer {
     /// Closes what was kept for too long, and of the connections that can be shared all that nobody uses but one.
     fn close_old(&self) {
         let mut kept = self.kept();
-        kept.idle.retain(|(since, sender)| since.elapsed() < KEPT && !sender.is_closed());
+        for idle in kept.idle.values_mut() {
+            idle.retain(|(since, sender)| since.elapsed() < KEPT && !sender.is_closed());
+        }
         kept.shared.retain(|(sender, _)| !sender.is_closed());
         let mut is_first = true;
         kept.shared.retain(|(_, users)| std::mem::take(&mut is_first) || Arc::strong_count(users) > 1);
@@ -241,7 +252,7 @@ mod tests {
         sender.ready().await.unwrap();
         let peer = Peer::new(([10, 0, 0, 1], 1).into());
         let since = Instant::now().checked_sub(FRESH).unwrap();
-        peer.kept().idle.push((since, sender));
+        peer.kept().idle.insert(thread::current().id(), vec![(since, sender)]);
         assert!(peer.take(false).is_none());
         assert!(peer.take(true).is_some());
     }
