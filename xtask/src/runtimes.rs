@@ -2,21 +2,49 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
+use nix::sched::{CloneFlags, unshare};
+use xebec_integration_tests::command;
 use xebec_integration_tests::runtimes::containerds;
 
 use crate::{cargo, setup, tests};
+
+/// crun refuses a machine that has controllers in cgroups of both versions, and writes into `unified` if that is a mere folder.
+const ONLY_VERSION_1: &str = r#"
+    mount --make-rprivate /
+    new=$(mktemp --directory)
+    mount --types tmpfs cgroups "$new"
+    cd /sys/fs/cgroup
+    for one in *; do
+        if [ -L "$one" ]; then cp --no-dereference "$one" "$new"
+        elif [ "$one" != unified ]; then mkdir "$new/$one" && mount --bind "$one" "$new/$one"
+        fi
+    done
+    cd /
+    umount --recursive /sys/fs/cgroup
+    mount --move "$new" /sys/fs/cgroup
+    rmdir "$new"
+"#;
 
 /// Runs the tests of pods on crun, then on later releases of containerd.
 pub(crate) fn run(yes: bool) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "containers need root");
     setup::run(yes)?;
     setup::install(&setup::CRUN, yes)?;
-    let orders = [tests::ON_CONTAINERD[0], ("XEBEC_REAL_RUNTIME", "crun")];
-    let on_crun = cargo::beside("pods on crun", &tests::PODS, &orders);
+    // A thread, since it may get mounts of its own.
+    let on_crun = std::thread::spawn(on_crun).join().map_err(|_| anyhow!("the tests on crun have not ended"))?;
     eprintln!("── later releases of containerd, built into target/runtimes; the first time takes long");
     let others = containerds()?;
     tests::all(std::iter::once(on_crun).chain(others.iter().map(|bin| on(bin)))).map(drop)
+}
+
+fn on_crun() -> Result<usize> {
+    let of_version_2 = std::fs::read_to_string("/sys/fs/cgroup/unified/cgroup.controllers").unwrap_or_default();
+    if !of_version_2.trim().is_empty() {
+        unshare(CloneFlags::CLONE_NEWNS).context("get mounts of our own")?;
+        command::run("sh", &["-ec", ONLY_VERSION_1]).context("hide the cgroups of version 2")?;
+    }
+    cargo::beside("pods on crun", &tests::PODS, &[tests::ON_CONTAINERD[0], ("XEBEC_REAL_RUNTIME", "crun")])
 }
 
 /// containerd takes its shim from the `PATH`.
