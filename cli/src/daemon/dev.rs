@@ -2,6 +2,7 @@
 //! API, certificates and containers, with nobody to fail over to.
 
 mod alone;
+mod api;
 mod forward;
 mod ports;
 mod publish;
@@ -59,7 +60,9 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
     let listen: SocketAddr = settings::parse("listen", &arguments.listen, "ADDRESS:PORT, for example 127.0.0.1:6443")?;
     let node = node(&arguments, &data_dir, listen, address)?;
     alone::check(&node)?;
-    let master = Master::start(server(&data_dir, listen, address)).await.context("start the master")?;
+    let server = server(&data_dir, listen, address);
+    let pods = server.cluster_cidr;
+    let master = Master::start(server).await.context("start the master")?;
     let kubeconfig = master.admin_kubeconfig();
     let connection = Connection {
         kubeconfig: Some(kubeconfig.clone()),
@@ -75,6 +78,8 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
             return Err(error);
         }
     };
+    let for_pods = async { api::open(&Session::open(&connection).await?, listen, address, pods).await }.await;
+    let for_pods = for_pods.inspect_err(|error| screen.say(&format!("Pods do not reach the API: {error:#}")));
     let export = format!("export KUBECONFIG={}", kubeconfig.display());
     screen.say(&format!("A cluster of one is ready:\n  {export}\n  xebec get nodes"));
     tokio::select! {
@@ -83,6 +88,7 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
     }
     screen.settle();
     agent.shutdown().await;
+    drop(for_pods);
     master.shutdown().await;
     leave(&node, &data_dir, arguments.keep).await
 }

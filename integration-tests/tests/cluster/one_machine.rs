@@ -36,9 +36,17 @@ fn come_and_go(plan: &Plan, program: &Path, log: &Path) -> Result<()> {
     let with_logs = [&arguments[..], &["--logs".to_owned()]].concat();
     let mut dev = Process::start(&host, program, &with_logs, &environment, log)?;
     wait_for_visits(&mut dev, &host, 1)?;
-    for said in ["localhost:30080 is port 80 of service/visits", "All is ready.", "/visits] The page is open"] {
+    for said in [
+        "localhost:30080 is port 80 of service/visits",
+        "All is ready.",
+        "/visits] The page is open",
+        "/visits] The API answers",
+    ] {
         wait::until(said, PATIENCE, || told(log, said))?;
     }
+    let api = format!("https://{}:6443/version", host.address);
+    let from_outside = run("curl", &["--silent", "--insecure", "--max-time", "5", "--noproxy", "*", &api]);
+    ensure!(from_outside.is_err(), "another machine reaches the API: {from_outside:?}");
     dev.end(END)?;
     told(log, "Nothing runs any more.")?;
     let left = cleanup::left(plan)?;
@@ -56,8 +64,12 @@ fn come_and_go(plan: &Plan, program: &Path, log: &Path) -> Result<()> {
 
 /// A page with a line for each start of its server, and the door that the shop has elsewhere.
 fn objects() -> Value {
-    let container = json!({"name": "visits", "image": images::BUSYBOX,
-        "command": ["sh", "-c", "echo visit >> /data/index.html; echo The page is open; exec httpd -f -p 8080 -h /data"],
+    // What speaks TLS answers plain text with an alert.
+    let ask =
+        "until echo plain text | nc -w 2 10.43.0.1 443 | wc -c | grep -qv '^0'; do sleep 1; done; echo The API answers";
+    let script =
+        format!("echo visit >> /data/index.html; echo The page is open; ({ask}) & exec httpd -f -p 8080 -h /data");
+    let container = json!({"name": "visits", "image": images::BUSYBOX, "command": ["sh", "-c", script],
         "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
     let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "visits"}}]);
     let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "visits"},

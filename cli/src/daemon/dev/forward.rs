@@ -33,10 +33,10 @@ pub(super) async fn forward(port: Port, to: SocketAddr) -> io::Result<JoinSet<()
     match port.protocol {
         Protocol::Tcp => {
             let slots = Arc::new(Semaphore::new(CONNECTIONS));
-            tasks.spawn(accept(listen(Ipv4Addr::LOCALHOST.into(), port).await?, to, slots.clone()));
+            tasks.spawn(accept(listen(Ipv4Addr::LOCALHOST.into(), port).await?, to, slots.clone(), |_| true));
             // Where there is no IPv6, localhost has the other address alone.
             if let Ok(listener) = listen(Ipv6Addr::LOCALHOST.into(), port).await {
-                tasks.spawn(accept(listener, to, slots));
+                tasks.spawn(accept(listener, to, slots, |_| true));
             }
         }
         Protocol::Udp => {
@@ -47,16 +47,27 @@ pub(super) async fn forward(port: Port, to: SocketAddr) -> io::Result<JoinSet<()
     Ok(tasks)
 }
 
+/// The same for a TCP port at any address, and those clients alone that it `admits`.
+pub(super) async fn forward_for(
+    at: SocketAddr,
+    to: SocketAddr,
+    admits: impl Fn(IpAddr) -> bool + Send + 'static,
+) -> io::Result<JoinSet<()>> {
+    let slots = Arc::new(Semaphore::new(CONNECTIONS));
+    Ok(JoinSet::from_iter([accept(TcpListener::bind(at).await?, to, slots, admits)]))
+}
+
 async fn listen(address: IpAddr, port: Port) -> io::Result<TcpListener> {
     TcpListener::bind((address, port.number)).await
 }
 
-async fn accept(listener: TcpListener, to: SocketAddr, slots: Arc<Semaphore>) {
+async fn accept(listener: TcpListener, to: SocketAddr, slots: Arc<Semaphore>, admits: impl Fn(IpAddr) -> bool) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         let slot = slots.clone().acquire_owned().await;
         match listener.accept().await {
+            Ok((_, from)) if !admits(from.ip()) => {}
             Ok((client, _)) => {
                 connections.spawn(async move {
                     let _slot = slot;
