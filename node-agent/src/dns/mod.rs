@@ -8,6 +8,7 @@
 //! What the masters have told is in memory, so names are answered while no master can be reached. Nobody outside the node is answered.
 
 mod cache;
+mod datagrams;
 mod exchange;
 mod forwarder;
 mod message;

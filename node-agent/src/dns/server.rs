@@ -4,23 +4,19 @@ use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::task::Poll;
-use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
-use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
-use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use xebec_node_plan::dns::{Answer, Authority, Upstream, Zone};
-use xebec_proto::datagrams::{self, Inbox};
 
+use super::datagrams::{self, Answering};
 use super::forwarder::Forwarder;
 use super::metrics::QueryInfo;
 use super::replies::Replies;
@@ -33,8 +29,6 @@ const RETRY: Duration = Duration::from_secs(1);
 const CONNECTIONS: usize = 256;
 /// For one question by TCP and its answer. Who says nothing for so long has gone.
 const SILENCE: Duration = Duration::from_secs(10);
-/// Questions come in one datagram of 512 bytes, or a little more.
-const LARGEST_REQUEST: usize = 4096;
 /// Aliases of aliases are followed so far; longer chains are rings.
 const LONGEST_CHAIN: usize = 8;
 
@@ -87,55 +81,33 @@ impl NameServer {
 
     /// Answers until the socket for datagrams fails.
     pub(super) async fn serve(self: &Arc<NameServer>, (udp, tcp): (UdpSocket, TcpListener)) -> io::Result<Infallible> {
-        let (udp, mut answering) = (Arc::new(udp), JoinSet::new());
-        for _ in 0..tasks(available_parallelism().map_or(1, usize::from)) {
-            answering.spawn(self.clone().serve_datagrams(udp.clone()));
-        }
+        let answerer = || {
+            let (server, mut replies) = (self.clone(), Replies::default());
+            move |client, request: &[u8]| server.answer_datagram(&mut replies, client, request)
+        };
         tokio::select! {
-            Some(ended) = answering.join_next() => ended.map_err(io::Error::other)?,
+            ended = datagrams::serve(udp.into_std()?, answerer) => ended,
             ended = self.serve_connections(tcp) => ended,
         }
     }
 
     /// What is known is answered at once. Who asks for more waits beside those that come next; the forwarder bounds how many.
-    async fn serve_datagrams(self: Arc<NameServer>, socket: Arc<UdpSocket>) -> io::Result<Infallible> {
-        let (mut inbox, mut replies, mut ready) = (Inbox::new(LARGEST_REQUEST), Replies::default(), Vec::new());
-        loop {
-            socket.async_io(Interest::READABLE, || inbox.receive(&socket)).await?;
-            for (client, request) in inbox.iter() {
-                // Each counts, or a flood would keep other tasks from this thread for many times as long.
-                consume_budget().await;
-                let reply = self.answer_datagram(&socket, &mut replies, client, request).await;
-                ready.extend(reply.map(|reply| (client, reply)));
-            }
-            send(&socket, &ready).await;
-            ready.clear();
+    fn answer_datagram(self: &Arc<NameServer>, replies: &mut Replies, client: IpAddr, request: &[u8]) -> Answering {
+        if !self.serves(client) {
+            return Answering::Now(None);
         }
-    }
-
-    /// The reply, if it is there at once; else it is sent when it is.
-    async fn answer_datagram(
-        self: &Arc<NameServer>,
-        socket: &Arc<UdpSocket>,
-        replies: &mut Replies,
-        client: SocketAddr,
-        request: &[u8],
-    ) -> Option<Vec<u8>> {
-        if !self.serves(client.ip()) {
-            return None;
-        }
-        if let Some(reply) = self.repeat(replies, request, client.ip()) {
-            return Some(reply);
+        if let Some(reply) = self.repeat(replies, request, client) {
+            return Answering::Now(Some(reply));
         }
         let (server, own) = (self.clone(), request.to_vec());
-        let mut answer = Box::pin(async move { server.answer(&own, client.ip(), Transport::Udp).await });
-        let Poll::Ready(reply) = futures::poll!(&mut answer) else {
-            tokio::spawn(send_later(socket.clone(), client, answer));
-            return None;
+        let mut answer = Box::pin(async move { server.answer(&own, client, Transport::Udp).await });
+        let Some(reply) = answer.as_mut().now_or_never() else {
+            return Answering::Later(Box::pin(async move { Some(answer.await?.bytes) }));
         };
-        let Reply { bytes, lasting } = reply?;
-        lasting.into_iter().for_each(|kind| replies.put(request, kind, &bytes));
-        Some(bytes)
+        if let Some(Reply { bytes, lasting: Some(kind) }) = &reply {
+            replies.put(request, *kind, bytes);
+        }
+        Answering::Now(reply.map(|reply| reply.bytes))
     }
 
     /// The reply that the same request has had since the names last changed.
@@ -277,38 +249,8 @@ impl NameServer {
     }
 }
 
-/// How many answer datagrams at the same time. Pods that ask without end leave at least half of the processors to the rest of the node, and
-/// each question wakes all that wait for one.
-fn tasks(processors: usize) -> usize {
-    (processors / 2).clamp(1, 4)
-}
-
-async fn send_later(socket: Arc<UdpSocket>, client: SocketAddr, reply: impl Future<Output = Option<Reply>>) {
-    if let Some(reply) = reply.await {
-        send(&socket, &[(client, reply.bytes)]).await;
-    }
-}
-
-async fn send(socket: &UdpSocket, mut replies: &[(SocketAddr, Vec<u8>)]) {
-    while let Some((client, _)) = replies.first() {
-        let sent = socket.async_io(Interest::WRITABLE, || datagrams::send(socket, replies)).await;
-        let sent = sent.inspect_err(|error| tracing::debug!(%client, %error, "a DNS answer could not be sent"));
-        replies = replies.get(sent.unwrap_or_default().max(1)..).unwrap_or_default();
-    }
-}
-
 /// Both on one port.
 pub(super) async fn bind(listen: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
     let tcp = TcpListener::bind(listen).await?;
     Ok((UdpSocket::bind(tcp.local_addr()?).await?, tcp))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn large_nodes_answer_several_at_the_same_time() {
-        assert_eq!([1, 2, 4, 8, 64].map(tasks), [1, 1, 2, 4, 4]);
-    }
 }
