@@ -340,6 +340,6 @@ impl Table {
 
 /// The keys under which something for a host may stand, the closest first: the host, a wildcard for its first label, all hosts.
 fn host_keys(host: &str) -> impl Iterator<Item = Cow<'_, str>> {
-    let wildcard = host.split_once('.').map(|(_, rest)| Cow::from(format!("*.{rest}")));
-    [Some(Cow::from(host)), wildcard, Some(Cow::from(""))].into_iter().flatten()
+    let wildcard = host.split_once('.').into_iter().map(|(_, rest)| Cow::from(["*.", rest].concat()));
+    [Cow::from(host)].into_iter().chain(wildcard).chain([Cow::from("")])
 }

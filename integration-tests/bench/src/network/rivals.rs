@@ -94,8 +94,8 @@ pub(super) fn page(host: &Host, directory: &Path) -> Result<Running> {
     Running::start(host, Path::new(NGINX), &["-e", "stderr", "-c", &config], &directory.join("page.log"))
 }
 
-/// A pod in which nginx is a proxy over TLS, with the certificate in this directory. Like ours it is behind a port of its node, and
-/// requests as much. Its program is the machine's.
+/// A pod in which nginx is a proxy over TLS, with the certificate in this directory. Like ours it is behind a port of its node,
+/// requests as much, and tells the pod who asks. Its program is the machine's.
 pub(super) fn proxy(node: &str, certificates: &Path, pod: SocketAddr) -> Result<Value> {
     let at = certificates.display().to_string();
     let server = format!(
@@ -104,7 +104,17 @@ pub(super) fn proxy(node: &str, certificates: &Path, pod: SocketAddr) -> Result<
     listen {SECURE} ssl http2;
     ssl_certificate {at}/leaf.pem;
     ssl_certificate_key {at}/key.pem;
-    location / {{ proxy_pass http://pods; proxy_http_version 1.1; proxy_set_header Connection \"\"; }}
+    location / {{
+      proxy_pass http://pods;
+      proxy_http_version 1.1;
+      proxy_set_header Connection \"\";
+      proxy_set_header Host $http_host;
+      proxy_set_header X-Forwarded-For $remote_addr;
+      proxy_set_header X-Forwarded-Host $http_host;
+      proxy_set_header X-Forwarded-Port $server_port;
+      proxy_set_header X-Forwarded-Proto $scheme;
+      proxy_set_header X-Real-IP $remote_addr;
+    }}
   }}"
     );
     let config = configure(&certificates.join("proxy"), &server)?;

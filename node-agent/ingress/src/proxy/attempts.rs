@@ -5,25 +5,24 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use http::{Request, Response};
+use http::Response;
 use hyper::body::Incoming;
 use tokio::time::{sleep, timeout};
 
-use super::forward::{Forwarder, copy};
+use super::forward::{Forwarder, Outgoing, copy};
 use super::peers::Work;
 use super::refusal::Refusal;
-use super::upload::Upload;
 use crate::table::{Limits, Retry};
 
 type Answer = (Response<Incoming>, Work);
 
 impl Forwarder<'_> {
     /// The answer that counts, within the time for all that is tried.
-    pub(super) async fn try_for(&self, request: Request<Upload>) -> Result<Answer, Refusal> {
+    pub(super) async fn try_for(&self, request: Outgoing) -> Result<Answer, Refusal> {
         within(self.route.limits.request, pin!(self.try_often(request))).await
     }
 
-    async fn try_often(&self, mut request: Request<Upload>) -> Result<Answer, Refusal> {
+    async fn try_often(&self, mut request: Outgoing) -> Result<Answer, Refusal> {
         let Limits { attempt, retry, .. } = &self.route.limits;
         let mut left = retry.as_ref().map_or(0, |retry| retry.attempts);
         loop {

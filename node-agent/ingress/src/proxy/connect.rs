@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt;
+use futures::future::Either;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
@@ -45,14 +47,15 @@ pub(super) enum ConnectError {
 
 impl Sender {
     /// The request comes back with the error if nothing of it was sent.
-    pub(super) async fn send(
+    pub(super) fn send(
         &mut self,
         request: Request<Upload>,
-    ) -> Result<Response<Incoming>, Box<TrySendError<Request<Upload>>>> {
-        match self {
-            Sender::Http1(sender) => sender.try_send_request(request).await.map_err(Box::new),
-            Sender::Http2(sender, _) => sender.try_send_request(request).await.map_err(Box::new),
-        }
+    ) -> impl Future<Output = Result<Response<Incoming>, Box<TrySendError<Request<Upload>>>>> {
+        let sent = match self {
+            Sender::Http1(sender) => Either::Left(sender.try_send_request(request)),
+            Sender::Http2(sender, _) => Either::Right(sender.try_send_request(request)),
+        };
+        sent.map_err(Box::new)
     }
 }
 

@@ -17,7 +17,7 @@ use super::auth::Authentication;
 use super::client::Client;
 use super::connections::Busy;
 use super::download::Download;
-use super::forward::{Forwarder, target};
+use super::forward::{Forwarder, Outgoing, target};
 use super::peers::Work;
 use super::redirect::elsewhere;
 use super::refusal::Refusal;
@@ -195,13 +195,7 @@ impl RoutedRequest {
     }
 
     /// What is sent to a pod that speaks this protocol.
-    fn request(
-        &self,
-        client: Client,
-        mut parts: Parts,
-        body: Upload,
-        speaks: Protocol,
-    ) -> Result<Request<Upload>, Refusal> {
+    fn request(&self, client: Client, mut parts: Parts, body: Upload, speaks: Protocol) -> Result<Outgoing, Refusal> {
         let is_http2 = is_http2(speaks);
         headers::onward(&mut parts.headers, client, &self.asked.authority, is_http2);
         let mut authority = Cow::Borrowed(&self.asked.authority);
@@ -215,7 +209,7 @@ impl RoutedRequest {
             }
         }
         headers::frame(&mut parts.headers, body.size_hint().exact(), is_http2);
-        let mut request = Request::new(body);
+        let mut request = Box::new(Request::new(body));
         *request.uri_mut() =
             target(&parts.uri, self.found.path.as_deref(), &authority, speaks).ok_or(Refusal::Malformed)?;
         *request.method_mut() = parts.method;

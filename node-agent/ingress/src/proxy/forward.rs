@@ -22,6 +22,9 @@ use crate::table::{Backend, Protocol, Route};
 /// Pods that are tried.
 const TRIES: usize = 3;
 
+/// On the heap: each step that waits would have room for its hundreds of bytes, and copy them.
+pub(super) type Outgoing = Box<Request<Upload>>;
+
 /// Where requests go, and how.
 pub(super) struct Forwarder<'a> {
     pub(super) peers: &'a Peers,
@@ -36,7 +39,7 @@ pub(super) struct Forwarder<'a> {
 enum SendOutcome {
     Answer(Response<Incoming>),
     /// Nothing of it was sent; here it is.
-    Unsent(Request<Upload>),
+    Unsent(Outgoing),
     /// The connection ended without an answer.
     Lost(Refusal),
     /// It took too long.
@@ -45,7 +48,7 @@ enum SendOutcome {
 
 impl Forwarder<'_> {
     /// The head of the answer, and what ends with its body.
-    pub(super) async fn send(&self, mut request: Request<Upload>) -> Result<(Response<Incoming>, Work), Refusal> {
+    pub(super) async fn send(&self, mut request: Outgoing) -> Result<(Response<Incoming>, Work), Refusal> {
         let (mut tried, mut refusal) = (Vec::new(), Refusal::NoEndpoints);
         let mut may_reuse = true;
         while tried.len() < TRIES
@@ -121,15 +124,15 @@ impl Forwarder<'_> {
         })
     }
 
-    async fn exchange(&self, sender: &mut Sender, request: Request<Upload>, progress: &Progress) -> SendOutcome {
+    async fn exchange(&self, sender: &mut Sender, request: Outgoing, progress: &Progress) -> SendOutcome {
         let sent = tokio::select! {
-            sent = sender.send(request) => sent,
+            sent = sender.send(*request) => sent,
             refusal = progress.stalled(&self.route.options) => return SendOutcome::Late(refusal),
         };
         match sent {
             Ok(answer) => SendOutcome::Answer(answer),
             Err(mut error) => match error.take_message() {
-                Some(request) => SendOutcome::Unsent(request),
+                Some(request) => SendOutcome::Unsent(Box::new(request)),
                 None => {
                     tracing::debug!(error = %error.error(), cause = ?error.error().source(), "a pod did not answer");
                     SendOutcome::Lost(progress.why_lost())
@@ -145,8 +148,8 @@ fn is_repeatable(request: &Request<Upload>) -> bool {
 }
 
 /// The same request once more, if it has no body.
-pub(super) fn copy(request: &Request<Upload>) -> Option<Request<Upload>> {
-    let mut again = Request::new(request.body().again()?);
+pub(super) fn copy(request: &Request<Upload>) -> Option<Outgoing> {
+    let mut again = Box::new(Request::new(request.body().again()?));
     *again.method_mut() = request.method().clone();
     *again.uri_mut() = request.uri().clone();
     *again.headers_mut() = request.headers().clone();

@@ -35,7 +35,7 @@ pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Author
     let told = [
         (FORWARDED_FOR, address.clone()),
         (FORWARDED_HOST, host.clone()),
-        (FORWARDED_PORT, Some(client.port.into())),
+        (FORWARDED_PORT, Some(port(client.port))),
         (FORWARDED_PROTO, Some(scheme)),
         (REAL_IP, address),
         // HTTP/2 has the host in the request's target.
@@ -44,6 +44,15 @@ pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Author
     headers.remove(HOST);
     for (name, value) in told.into_iter().filter_map(|(name, value)| Some((name, value?))) {
         headers.insert(name, value);
+    }
+}
+
+/// The usual ones take no memory.
+fn port(number: u16) -> HeaderValue {
+    match number {
+        80 => HeaderValue::from_static("80"),
+        443 => HeaderValue::from_static("443"),
+        other => other.into(),
     }
 }
 

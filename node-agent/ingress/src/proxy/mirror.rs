@@ -3,13 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Request;
 use http_body_util::BodyExt;
 use tokio::time::timeout;
 
 use super::Shared;
-use super::forward::Forwarder;
-use super::upload::Upload;
+use super::forward::{Forwarder, Outgoing};
 use crate::table::{Backend, Route};
 
 /// Copies on their way. While there are so many, no more are made.
@@ -18,7 +16,7 @@ pub(super) const MOST: usize = 256;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Sends a copy, which the rule of this route asks for.
-pub(super) fn send(shared: &Arc<Shared>, request: Request<Upload>, backend: Arc<Backend>, route: Arc<Route>) {
+pub(super) fn send(shared: &Arc<Shared>, request: Outgoing, backend: Arc<Backend>, route: Arc<Route>) {
     let Ok(place) = shared.mirrors.clone().try_acquire_owned() else {
         tracing::debug!(owner = %route.owner, "too many copies are on their way: none is sent");
         return;
@@ -41,7 +39,7 @@ pub(super) fn send(shared: &Arc<Shared>, request: Request<Upload>, backend: Arc<
 }
 
 /// Hears the answer out, so that the connection can be kept.
-async fn deliver(forwarder: &Forwarder<'_>, request: Request<Upload>) -> Result<(), String> {
+async fn deliver(forwarder: &Forwarder<'_>, request: Outgoing) -> Result<(), String> {
     let (answer, _work) = forwarder.send(request).await.map_err(|refusal| refusal.to_string())?;
     let mut body = answer.into_body();
     while let Some(frame) = body.frame().await {
