@@ -116,6 +116,7 @@ fn send(socket: &UdpSocket, mut replies: &[(SocketAddr, Vec<u8>)]) {
 mod tests {
     use std::time::Duration;
 
+    use tokio::sync::watch;
     use tokio::time::{sleep, timeout};
 
     use super::*;
@@ -131,11 +132,10 @@ mod tests {
     async fn who_waits_holds_up_nobody_and_the_port_is_free_after_the_end() {
         let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
-        let (open, opened) = tokio::sync::watch::channel(false);
-        let answer = move |_, request: &[u8]| {
-            let mut opened = opened.clone();
-            let later = async move { opened.wait_for(|is_open| *is_open).await.ok().map(|_| b"late".to_vec()) };
-            if request == b"slow" { Answering::Later(Box::pin(later)) } else { Answering::Now(Some(request.to_vec())) }
+        let (open, opened) = watch::channel(false);
+        let answer = move |_, request: &[u8]| match request {
+            b"slow" => Answering::Later(Box::pin(late(opened.clone()))),
+            other => Answering::Now(Some(other.to_vec())),
         };
         let serving = tokio::spawn(serve(socket.into_std().unwrap(), move || answer.clone()));
         let (client, mut reply) = (tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap(), [0; 4]);
@@ -148,11 +148,16 @@ mod tests {
             open.send_replace(true);
         }
         serving.abort();
-        let is_free = async {
-            while UdpSocket::bind(address).is_err() {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(PATIENCE, is_free).await.expect("the threads have ended");
+        timeout(PATIENCE, until_free(address)).await.expect("the threads have ended");
+    }
+
+    async fn late(mut opened: watch::Receiver<bool>) -> Option<Vec<u8>> {
+        opened.wait_for(|is_open| *is_open).await.ok().map(|_| b"late".to_vec())
+    }
+
+    async fn until_free(address: SocketAddr) {
+        while UdpSocket::bind(address).is_err() {
+            sleep(Duration::from_millis(10)).await;
+        }
     }
 }

@@ -79,13 +79,13 @@ mod tests {
         let workers = Workers::start(NonZeroUsize::new(2).unwrap(), &over).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ((tell, mut told), mut clients, mut threads) = (mpsc::channel(1), Vec::new(), Vec::new());
+        let serve = async move |mut tcp: TcpStream| {
+            tell.send(thread::current().id()).await.unwrap();
+            drop(tcp.read_u8().await);
+        };
         for _ in 0..4 {
             clients.push(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
-            let tell = tell.clone();
-            workers.serve(&tasks, listener.accept().await.unwrap().0, async move |mut tcp| {
-                tell.send(thread::current().id()).await.unwrap();
-                drop(tcp.read_u8().await);
-            });
+            workers.serve(&tasks, listener.accept().await.unwrap().0, serve.clone());
             threads.push(told.recv().await.unwrap());
         }
         assert_ne!(threads[0], threads[1]);
