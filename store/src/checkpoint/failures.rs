@@ -7,12 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use tokio::time::Instant;
 use xebec_kv::{Body, Op, RequestId, Txn};
 
 use super::faulty::FaultyBackend;
 use super::{Checkpointer, SledBackend, Source, StateBackend, Work};
 use crate::clock::LeaderClock;
-use crate::disk::faulty::{Fault, Faults, Operation, When};
+use crate::disk::RealDisk;
+use crate::disk::faulty::{Fault, Faults, FaultyDisk, Operation, When};
 use crate::disk::memory::MemoryDisk;
 use crate::instruments::Instruments;
 use crate::raft::codec::log_id;
@@ -74,6 +76,29 @@ async fn a_full_disk_costs_the_checkpoint_until_there_is_space() {
     work.save(&third);
     drop(work);
     assert!(finds(dir.path(), &third), "all of it is written, and not only what is new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_waits_for_space_gets_that_of_the_checkpoint() {
+    let (dir, faults) = (tempfile::tempdir().unwrap(), Faults::default());
+    let mut backend = Box::new(SledBackend::new(&dir.path().join("state.sled")));
+    let held = after(&Image::default());
+    backend.save(&Image::default(), &held).unwrap();
+    // The first segment is made, and none after it.
+    faults.add(Operation::Create, "spare-", When::Nth(1), Fault::Slow(Duration::ZERO));
+    faults.add(Operation::Create, "spare-", When::Always, Fault::ENOSPC);
+    let options = WalOptions { segment_bytes: 64 << 10, cache_bytes: 1 << 20 };
+    let wal =
+        Wal::open(Arc::new(FaultyDisk::new(Arc::new(RealDisk), faults)), &dir.path().join("wal"), options).unwrap();
+    let source = Source { wal, ..source() };
+    source.applied_state.publish(held.clone(), AppliedChanges::default());
+    let checkpointer = Checkpointer::start(backend, held, source, Duration::from_millis(10), Workers::Threads);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while dir.path().join("state.sled").exists() {
+        assert!(Instant::now() < deadline, "the checkpoint keeps its room");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    checkpointer.stop().await;
 }
 
 /// Log and snapshots stand for it.

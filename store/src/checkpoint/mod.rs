@@ -138,18 +138,23 @@ async fn run(mut work: Work, interval: Duration, workers: Workers, mut stopped: 
     loop {
         let stopping = timeout(interval, &mut stopped).await.is_ok();
         let start = Instant::now();
-        if !stopping && start < due && !work.is_laden() {
+        if !stopping && start < due && !work.is_laden() && !work.is_in_the_way() {
             continue;
         }
         let (now, wal) = (work.source.applied_state.image(), work.source.wal.clone());
-        if !work.is_due(&now) || !is_settled(&wal).await {
+        let is_in_the_way = work.is_in_the_way();
+        if !is_in_the_way && (!work.is_due(&now) || !is_settled(&wal).await) {
             if stopping {
                 return;
             }
             continue;
         }
         let saved = workers.run_aside("xebec-checkpoint", move || {
-            work.save(&now);
+            if is_in_the_way {
+                work.give_way()
+            } else {
+                work.save(&now)
+            }
             work
         });
         match saved.await {
@@ -189,6 +194,11 @@ impl Work {
         self.written() >= LADEN
     }
 
+    /// Whether it has room that the log needs for its next segment, without which not even deletes are taken.
+    fn is_in_the_way(&self) -> bool {
+        self.held.applied.is_some() && self.source.wal.waits_for_space()
+    }
+
     /// Bytes that were written to the log since the last checkpoint.
     fn written(&self) -> u64 {
         self.source.wal.written() - self.logged
@@ -196,7 +206,7 @@ impl Work {
 
     /// Whether there is something new. Not while space is short: the log and the snapshots need it more.
     fn is_due(&self, now: &Image) -> bool {
-        now.applied != self.held.applied && !self.source.space.short()
+        now.applied != self.held.applied && !self.source.space.short() && !self.source.wal.waits_for_space()
     }
 
     fn save(&mut self, now: &Image) {
@@ -209,14 +219,14 @@ impl Work {
                 self.source.instruments.checkpointed(start.elapsed());
                 (self.held, self.logged) = (now.clone(), logged);
             }
-            Err(error) if is_full(&error) => self.give_way(&error),
+            Err(error) if is_full(&error) => self.give_way(),
             Err(error) => self.stop(&error),
         }
     }
 
     /// The checkpoint is what a member can do without: it makes room for the rest.
-    fn give_way(&mut self, error: &StoreError) {
-        tracing::warn!(?error, "the disk is full: the checkpoint is given up until there is space");
+    fn give_way(&mut self) {
+        tracing::warn!("the disk is full: the checkpoint is given up until there is space");
         self.begin_anew();
     }
 
