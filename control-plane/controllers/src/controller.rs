@@ -101,7 +101,7 @@ pub enum Controller {
     IngressDaemon,
     /// Lets the proxy read the Secrets that the Ingresses of a namespace name.
     IngressSecrets,
-    /// Says where Ingresses are reached. One key serves all.
+    /// Says where Ingresses are reached. One key serves all, and each has one for its own changes.
     IngressStatus,
     /// Says what is true of a GatewayClass.
     GatewayClass,
@@ -262,9 +262,9 @@ fn decide(world: &World, key: &Key, now: Moment) -> Outcome {
         Controller::AccountSecret => account_secret::reconcile(world, &key.object),
         Controller::StorageProtection => storage_protection::reconcile(world, &key.object),
         Controller::ServiceLb => service_lb::reconcile(world, &key.object),
-        Controller::IngressDaemon => ingress::daemon::reconcile(world, &key.object),
+        Controller::IngressDaemon => ingress::daemon::reconcile(world, &key.object, now),
         Controller::IngressSecrets => ingress::secrets::reconcile(world, &key.object),
-        Controller::IngressStatus => ingress::status::reconcile(world),
+        Controller::IngressStatus => ingress::status::reconcile(world, &key.object),
         Controller::GatewayClass => gateway::class::reconcile(world, &key.object, now),
         Controller::GatewayStatus => gateway::status::reconcile(world, &key.object, now),
         Controller::Route => gateway::route::reconcile(world, &key.object, now),

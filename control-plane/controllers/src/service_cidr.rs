@@ -73,7 +73,7 @@ fn overlap(world: &World, entry: &Entry) -> Option<String> {
         if let Some(pods) = world.settings().cluster_cidr.all().find(meets) {
             return Some(format!("{range} overlaps the range of pods, {pods}"));
         }
-        let all = world.all(Resource::NODES).chain(world.get(&masters_slice()));
+        let all = world.nodes_in(range).chain(world.get(&masters_slice()));
         let machine = all.flat_map(machines).find(|address| range.contains(*address))?;
         Some(format!("{range} has the address of a node or master, {machine}"))
     })
@@ -105,9 +105,9 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
 /// Whether a Service has an address that is in no other ServiceCIDR. The cluster's own is made again as soon as it is gone.
 fn is_needed(world: &World, going: &Entry) -> bool {
     let others = world.all(Resource::SERVICE_CIDRS).filter(|other| !other.is_deleting()).flat_map(ranges_of);
-    let (own, others) = (ranges_of(going), others.collect::<Vec<_>>());
-    let is_in = |ranges: &[IpNetwork], address: IpAddr| ranges.iter().any(|range| range.contains(address));
-    let given = world.all(Resource::IP_ADDRESSES).filter(|address| is_shown(address.meta()));
+    let others: Vec<IpNetwork> = others.collect();
+    let given = ranges_of(going).into_iter().flat_map(|range| world.addresses_in(range));
+    let given = given.filter(|address| is_shown(address.meta()));
     let mut given = given.filter_map(|address| address.reference.name.parse::<IpAddr>().ok());
-    &*going.reference.name != OWN && given.any(|address| is_in(&own, address) && !is_in(&others, address))
+    &*going.reference.name != OWN && given.any(|address| others.iter().all(|range| !range.contains(address)))
 }

@@ -66,8 +66,7 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
 /// long as a claim or a volume names it.
 fn is_used(world: &World, entry: &Entry) -> bool {
     if entry.reference.resource == Resource::ATTRIBUTES_CLASSES {
-        let mut users = world.all(Resource::CLAIMS).chain(world.all(Resource::VOLUMES));
-        return users.any(|user| attributes(user).contains(&&*entry.reference.name));
+        return world.has_attributes(&entry.reference.name);
     }
     if let Some(volume) = entry.facts.volume() {
         return volume.phase == "Bound";

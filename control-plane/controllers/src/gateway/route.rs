@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use xebec_api::gateway::reference::{self, Referrer, ServicePort};
 use xebec_api::gateway::spec::{ParentRef, Reference};
-use xebec_api::gateway::{CONTROLLER, Refusal, RouteKind, Transport};
+use xebec_api::gateway::{CONTROLLER, Refusal, Transport};
 use xebec_api::value::{list, text};
 
 use super::conditions::{Condition, Stamp, merged};
-use super::{Gateway, any_grant, asks_otherwise, labels, routes};
+use super::{Gateway, any_grant, asks_otherwise, labels, routes, routes_in};
 use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
@@ -25,10 +25,9 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
         Resource::REFERENCE_GRANTS | Resource::BACKEND_TLS_POLICIES if asks_otherwise(change) => {
             world.naming_in(Resource::SERVICES, &object.namespace).collect()
         }
-        Resource::NAMESPACES if change.before.map(labels) != change.after.map(labels) => RouteKind::ALL
-            .into_iter()
-            .flat_map(|kind| world.in_namespace(Resource::routes(kind), &object.name))
-            .collect(),
+        Resource::NAMESPACES if change.before.map(labels) != change.after.map(labels) => {
+            routes_in(world, &object.name).collect()
+        }
         Resource::SERVICES if change.before.map(offer) != change.after.map(offer) => world.naming(object).collect(),
         _ => Vec::new(),
     };

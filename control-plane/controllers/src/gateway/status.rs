@@ -18,11 +18,10 @@ use xebec_api::service::{ServiceFacts, families};
 use xebec_api::value::list;
 
 use super::conditions::{Condition, Stamp, merged};
-use super::{Gateway, any_grant, asks_otherwise, labels, served_wish, services};
+use super::{Gateway, any_grant, asks_otherwise, labels, routes_in, served_wish, services};
 use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
-use crate::ingress::daemon;
-use crate::ingress::status::{addresses, moves_proxy};
+use crate::ingress::status::{addresses, is_reached_at, moves_proxy};
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{self, Port};
 use crate::time::Moment;
@@ -42,10 +41,15 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             false
         }
         Resource::GATEWAYS | Resource::GATEWAY_CLASSES | Resource::REFERENCE_GRANTS => asks_otherwise(change),
-        Resource::NAMESPACES => change.before.map(labels) != change.after.map(labels),
+        Resource::NAMESPACES => {
+            let has_routes = || routes_in(world, &change.object.name).next().is_some();
+            change.before.map(labels) != change.after.map(labels) && has_routes()
+        }
         Resource::SECRETS => world.naming(change.object).next().is_some(),
         Resource::SERVICES => {
-            moves_proxy(world, change) || change.sides().any(|service| !services::of(service).is_empty())
+            let is_of_gateway = |service: &Entry| !services::of(service).is_empty();
+            let has_rival = || service_lb::rivals_of(world, change).any(is_of_gateway);
+            change.sides().any(is_of_gateway) || moves_proxy(world, change) || has_rival()
         }
         _ => moves_proxy(world, change),
     };
@@ -68,8 +72,7 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
         return Outcome::default();
     }
     let reaches = reaches(world);
-    let (lost, has_pool) = (service_lb::lost(world), service_lb::has_pool(world));
-    let nodes = Nodes { addresses: addresses(world), has_pool, lost };
+    let nodes = Nodes { has_pool: service_lb::has_pool(world), lost: service_lb::lost_by_proxy(world) };
     let now = now.stamp();
     let settle = |gateway: &Gateway<'_>| {
         let reach = reaches.get(&gateway.entry.reference).map(|(_, reach)| reach);
@@ -98,12 +101,10 @@ fn reaches(world: &World) -> BTreeMap<&ObjectRef, (&Entry, Reach)> {
 
 /// What all Gateways share.
 struct Nodes<'a> {
-    /// The addresses at which the proxy is ready.
-    addresses: Vec<&'a str>,
     /// Services have addresses set aside for them, and answer at no others.
     has_pool: bool,
-    /// Who does without ports of the nodes that somebody else has.
-    lost: BTreeMap<&'a ObjectRef, Vec<(Port, &'a ObjectRef)>>,
+    /// The ports of the nodes that the proxy does without, and who has them.
+    lost: Vec<(Port, &'a ObjectRef)>,
 }
 
 /// A Gateway and all that its status depends on.
@@ -162,17 +163,13 @@ impl StatusInputs<'_> {
     fn taken(&self) -> BTreeMap<Port, String> {
         let Some(reach) = self.reach.filter(|reach| reach.obstacle.is_none()) else { return BTreeMap::new() };
         let told = |((_, port), owner): &(Port, &ObjectRef)| format!("port {port} of the nodes is that of {owner}");
-        let shared = self.lost_by(&daemon::reference()).iter();
-        let mut taken: BTreeMap<Port, String> = shared.map(|lost| (lost.0.clone(), told(lost))).collect();
+        let mut taken: BTreeMap<Port, String> =
+            self.nodes.lost.iter().map(|lost| (lost.0.clone(), told(lost))).collect();
         // A Service has all of its ports or none.
-        if let Some(lost) = self.lost_by(&services::reference(self.gateway.entry)).first() {
+        if let Some(lost) = service_lb::lost_by(self.world, &services::reference(self.gateway.entry)).first() {
             taken.extend(reach.own.iter().map(|port| (of_nodes(*port), told(lost))));
         }
         taken
-    }
-
-    fn lost_by(&self, claimant: &ObjectRef) -> &[(Port, &ObjectRef)] {
-        self.nodes.lost.get(claimant).map_or(&[], Vec::as_slice)
     }
 
     fn judge<'b>(
@@ -219,37 +216,37 @@ impl StatusInputs<'_> {
     fn addresses(&self) -> Result<Vec<String>, Refusal> {
         let message = "it has no address yet; it gets one when a node has a proxy that is ready";
         let pending = || Refusal::new("AddressNotAssigned", message);
-        let reach = self.reach.filter(|_| !self.nodes.addresses.is_empty()).ok_or_else(pending)?;
+        let reach = self.reach.filter(|_| addresses(self.world).next().is_some()).ok_or_else(pending)?;
         let service = self.world.get(&services::reference(self.gateway.entry)).and_then(|entry| entry.object.service());
-        let spec = service.map(|service| &service.spec);
-        let present: Vec<String> = match reach.obstacle {
-            None if reach.own.is_empty() => self.nodes.addresses.iter().copied().map(str::to_owned).collect(),
-            None => self.led_by(service),
-            Some(_) => spec.and_then(|spec| spec.cluster_ip.clone()).into_iter().collect(),
+        let is_led = |address: &str| reach.own.is_empty() || self.leads(service, address);
+        let present: Vec<&str> = match reach.obstacle {
+            None => addresses(self.world).filter(|address| is_led(address)).take(MOST_ADDRESSES).collect(),
+            Some(_) => service.and_then(|service| service.spec.cluster_ip.as_deref()).into_iter().collect(),
         };
-        let asked =
-            || self.gateway.spec.addresses.iter().map(|address| &address.value).filter(|value| !value.is_empty());
-        if let Some(other) = asked().find(|value| !present.contains(value)) {
+        let is_usable = |address: &str| match reach.obstacle {
+            None => is_reached_at(self.world, address) && is_led(address),
+            Some(_) => present.contains(&address),
+        };
+        let asked = self.gateway.spec.addresses.iter().map(|address| address.value.as_str());
+        let asked: Vec<&str> = asked.filter(|value| !value.is_empty()).collect();
+        if let Some(other) = asked.iter().find(|value| !is_usable(value)) {
             let message =
                 format!("address {other} is none of those at which it can be reached: {}", present.join(", "));
             return Err(Refusal::new("AddressNotUsable", message));
         }
-        let chosen: Vec<String> = asked().cloned().collect();
-        let chosen = if chosen.is_empty() { present } else { chosen };
-        if chosen.is_empty() { Err(pending()) } else { Ok(chosen.into_iter().take(MOST_ADDRESSES).collect()) }
+        let chosen = if asked.is_empty() { present } else { asked };
+        let chosen: Vec<String> = chosen.into_iter().take(MOST_ADDRESSES).map(str::to_owned).collect();
+        if chosen.is_empty() { Err(pending()) } else { Ok(chosen) }
     }
 
-    /// Where ports of its own are led to the proxy by its Service: at addresses of the Service's families, and of the pool only at those that
-    /// it has.
-    fn led_by(&self, service: Option<&ServiceFacts>) -> Vec<String> {
+    /// Whether its Service leads ports of its own to the proxy at this address: at those of the Service's families, and of the pool only at
+    /// those that it has.
+    fn leads(&self, service: Option<&ServiceFacts>, address: &str) -> bool {
         let first = self.world.settings().cluster_cidr.first_family();
         let led = service.map_or_else(|| vec![first], |service| families(&service.spec));
-        let has = |address: &str| {
-            let mut points = service.into_iter().flat_map(|service| &service.ingress);
-            points.any(|point| point.ip.as_deref() == Some(address))
-        };
-        let all = self.nodes.addresses.iter().copied().filter(|address| led.contains(&Family::of_text(address)));
-        all.filter(|address| !self.nodes.has_pool || has(address)).map(str::to_owned).collect()
+        let mut points = service.into_iter().flat_map(|service| &service.ingress);
+        let has_it = !self.nodes.has_pool || points.any(|point| point.ip.as_deref() == Some(address));
+        has_it && led.contains(&Family::of_text(address))
     }
 
     fn conditions(&self, listeners: &[ListenerStatus<'_>], addresses: &Result<Vec<String>, Refusal>) -> Vec<Condition> {

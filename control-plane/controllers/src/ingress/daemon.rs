@@ -16,14 +16,15 @@ use xebec_api::ingress_class::{PROXY_LABEL, PROXY_STATUS_PORT};
 use xebec_api::kinds::DAEMON_SET;
 use xebec_api::value::list;
 
-use super::{NAME, NAMESPACE, PRIORITY_CLASS, failover, served, service, upgrade};
+use super::{NAME, NAMESPACE, PRIORITY_CLASS, failover, restricts, served_classes, service, upgrade};
 use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
 use crate::daemon_set::fit::demand_of;
 use crate::gateway;
 use crate::resource::{ObjectRef, Resource};
-use crate::service_lb::{EXCLUDED, Port, pool};
-use crate::world::{Entry, Transition, World};
+use crate::service_lb::{EXCLUDED, Port, pool, serving_on};
+use crate::time::Moment;
+use crate::world::{DaemonNode, Entry, Transition, World, has_other_agent};
 
 /// Every node makes this image of its own program.
 const IMAGE: &str = "xebec.local/xebec";
@@ -36,14 +37,14 @@ const NOBODY: u32 = 65_534;
 pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
     let concerns = match change.object.resource {
         Resource::INGRESSES => {
-            let asks = |ingress: Option<&Entry>| ingress.is_some_and(failover::restricts);
+            let asks = |ingress: Option<&Entry>| ingress.is_some_and(restricts);
             change.before.and_then(class) != change.after.and_then(class) || asks(change.before) != asks(change.after)
         }
         Resource::INGRESS_CLASSES => true,
         Resource::GATEWAYS | Resource::GATEWAY_CLASSES => gateway::asks_otherwise(change),
         _ => {
             let is_own = is_it(change.object) || service::is_it(change.object);
-            is_own || pool::is_in(change.object) || failover::concerns(world, change) || upgrade::concerns(change)
+            is_own || pool::is_in(change.object) || failover::concerns(world, change) || has_other_agent(change)
         }
     };
     if concerns {
@@ -95,8 +96,14 @@ pub(crate) fn ports(set: &Entry) -> Vec<Port> {
     Demand::from_pod(&pod).host_ports.into_iter().map(|port| (port.protocol, port.port)).collect()
 }
 
-pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
-    let is_wanted = served(world).any(|ingress| class(ingress).is_some()) || gateway::is_any_served(world);
+/// The proxy's pod that answers on a node.
+pub(super) fn serving(node: DaemonNode<'_>) -> Option<&Entry> {
+    node.pods().map(|pod| pod.entry).find(|pod| serving_on(pod).is_some())
+}
+
+pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outcome {
+    let is_named = |class| world.ingresses_of(Some(class)).next().is_some();
+    let is_wanted = served_classes(world).flatten().any(is_named) || gateway::is_any_served(world);
     let action = match (world.get(object), is_wanted) {
         (None, true) => Some(create(world)),
         (None, false) => None,
@@ -105,7 +112,7 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
         (Some(set), false) if !upgrade::is_as_made(set) => None,
         (Some(set), false) => Some(Action::Delete { target: set.anyhow(), grace_seconds: None, propagation: None }),
     };
-    Outcome::of(action.into_iter().chain(service::settle(world)).chain(failover::settle(world)).collect())
+    Outcome::of(action.into_iter().chain(service::settle(world)).chain(failover::settle(world, now)).collect())
 }
 
 /// Gives it back its program, if somebody has taken that away.

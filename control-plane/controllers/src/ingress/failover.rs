@@ -11,28 +11,27 @@
 //! Those proxies see the node's address in place of the client's. So there is none where that would let somebody in, or where the proxy has
 //! to know who is in front of it.
 
-use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use xebec_api::fit::Demand;
 use xebec_api::network_settings;
 
 use super::service::{PORTS, port};
-use super::{CONTROLLER, NAMESPACE, daemon, served};
+use super::{CONTROLLER, NAMESPACE, daemon, served_classes};
 use crate::action::Action;
-use crate::daemon_set::fit::{demand_of_set, may_differ, runs_on};
+use crate::daemon_set::fit::{Fit, may_differ};
 use crate::gateway::services::policy;
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{self, Port, addresses, point, serving_on, takes_traffic};
+use crate::time::Moment;
 use crate::workload::owners::owner_reference;
-use crate::world::{Entry, Transition, World};
+use crate::world::{Entry, NodeGroup, Transition, World};
 
 const SERVICE: &str = "ingress-failover";
 /// Where more nodes are without a proxy, it is not replaced there but new, as when the first Ingress comes. Each node has a rule for each
 /// address with each ready proxy.
 const MOST: usize = 32;
-/// How annotations of Ingresses end that admit clients by their addresses.
-const ADMITTING: &str = "-source-range";
 /// What says that something in front of the proxy speaks for its clients, in the ConfigMap of the network.
 const FRONT: [&str; 2] = [network_settings::FORWARDED_HEADERS, network_settings::PROXY_PROTOCOL];
 
@@ -48,7 +47,7 @@ pub(super) fn concerns(world: &World, change: &Transition<'_>) -> bool {
                 || change.before.into_iter().flat_map(addresses).ne(change.after.into_iter().flat_map(addresses))
         }
         Resource::PODS => change.before.and_then(holds) != change.after.and_then(holds),
-        Resource::SERVICES => service_lb::concerns_proxy(world, change),
+        Resource::SERVICES => *change.object == reference() || service_lb::concerns_proxy(world, change),
         _ => false,
     }
 }
@@ -62,15 +61,10 @@ fn holds(pod: &Entry) -> Option<&str> {
     facts.node.as_deref()
 }
 
-/// Whether an Ingress admits clients by their addresses.
-pub(super) fn restricts(ingress: &Entry) -> bool {
-    ingress.meta().annotations.iter().any(|(key, _)| key.ends_with(ADMITTING))
-}
-
 /// Has the Service while a node needs it, with the addresses of all that do.
-pub(super) fn settle(world: &World) -> Option<Action> {
+pub(super) fn settle(world: &World, now: Moment) -> Option<Action> {
     let set = daemon::present(world)?;
-    let addresses = if needs_clients(world) { Vec::new() } else { unserved(world, set) };
+    let addresses = if needs_clients(world) { Vec::new() } else { unserved(world, set, now) };
     let ports = if addresses.is_empty() { Vec::new() } else { ports(world, set) };
     let Some(service) = world.get(&reference()) else {
         return (!ports.is_empty()).then(|| create(set, &ports, policy(world)));
@@ -89,18 +83,22 @@ fn needs_clients(world: &World) -> bool {
     let map = ObjectRef::new(Resource::CONFIG_MAPS, network_settings::NAMESPACE, network_settings::NAME);
     let settings = world.get(&map).map(|map| map.object.to_value()).unwrap_or_default();
     let is_set = |key: &&str| settings["data"][*key].as_str().is_some_and(network_settings::is_true);
-    FRONT.iter().any(is_set) || served(world).any(restricts)
+    FRONT.iter().any(is_set) || served_classes(world).any(|class| world.has_restricting(class))
 }
 
 /// The addresses of the nodes that should have a ready proxy and have none, if any other has one.
-fn unserved<'a>(world: &'a World, set: &'a Entry) -> Vec<&'a str> {
-    let serving: BTreeSet<&str> = world.dependents(&set.meta().uid).filter_map(serving_on).collect();
-    let Some(demand) = demand_of_set(set).filter(|_| !serving.is_empty()) else { return Vec::new() };
-    let is_unserved = |node: &&Entry| {
-        let is_served = serving.contains(&*node.reference.name);
-        !is_served && takes_traffic(node).is_some() && runs_on(&demand, node) && !is_taken(world, &demand, node)
-    };
-    let nodes: Vec<&Entry> = world.all(Resource::NODES).filter(is_unserved).take(MOST + 1).collect();
+fn unserved<'a>(world: &'a World, set: &'a Entry, now: Moment) -> Vec<&'a str> {
+    let Some(all) = world.daemon_nodes(set) else { return Vec::new() };
+    let groups = all.groups(Duration::ZERO, now).into_iter();
+    let (served, others): (Vec<_>, Vec<_>) = groups.partition(|group| daemon::serving(group.first).is_some());
+    if served.is_empty() {
+        return Vec::new();
+    }
+    let meant = others.iter().filter(|group| group.first.fit == Fit::Runs).flat_map(NodeGroup::nodes);
+    let meant = meant.filter_map(|node| world.get(&ObjectRef::cluster(Resource::NODES, node.name)));
+    let is_unserved = |node: &&Entry| takes_traffic(node).is_some() && !is_taken(world, all.demand(), node);
+    let mut nodes: Vec<&Entry> = meant.filter(is_unserved).take(MOST + 1).collect();
+    nodes.sort_by_key(|node| &node.reference.name);
     if nodes.len() > MOST { Vec::new() } else { nodes.into_iter().flat_map(addresses).collect() }
 }
 

@@ -17,7 +17,7 @@ mod upgrade;
 
 pub use xebec_api::ingress_class::{CONTROLLER, IS_DEFAULT};
 
-use crate::resource::{ObjectRef, Resource};
+use crate::resource::Resource;
 use crate::world::{Entry, World};
 
 /// The namespace of the proxy.
@@ -29,18 +29,23 @@ pub const PRIORITY_CLASS: &str = "xebec-ingress";
 /// The ClusterRole of the proxy, and in each namespace the Role by which it reads Secrets.
 pub const ROLE: &str = "system:ingress";
 
-/// The Ingresses that the proxy serves.
-fn served(world: &World) -> impl Iterator<Item = &Entry> {
-    world.all(Resource::INGRESSES).filter(move |ingress| is_served(world, ingress))
+/// How annotations of Ingresses end that admit clients by their addresses.
+const ADMITTING: &str = "-source-range";
+
+/// Whether an Ingress admits clients by their addresses.
+pub(crate) fn restricts(ingress: &Entry) -> bool {
+    ingress.meta().annotations.iter().any(|(key, _)| key.ends_with(ADMITTING))
 }
 
-/// As the proxy itself sees it. Those without a class are from before the default one: new ones are given it.
+/// The classes whose Ingresses the proxy serves, as it sees that itself. Ingresses without a class (`None`) are from before the default
+/// one: new ones are given it.
+fn served_classes(world: &World) -> impl Iterator<Item = Option<&str>> {
+    let ours = || world.all(Resource::INGRESS_CLASSES).filter(|class| class.facts.served_by() == Some(CONTROLLER));
+    ours().map(|class| Some(&*class.reference.name)).chain(ours().any(is_default).then_some(None))
+}
+
 fn is_served(world: &World, ingress: &Entry) -> bool {
-    let is_ours = |class: &Entry| class.facts.served_by() == Some(CONTROLLER);
-    match ingress.facts.ingress().and_then(|facts| facts.class.as_deref()) {
-        Some(name) => world.get(&ObjectRef::cluster(Resource::INGRESS_CLASSES, name)).is_some_and(is_ours),
-        None => world.all(Resource::INGRESS_CLASSES).any(|class| is_ours(class) && is_default(class)),
-    }
+    ingress.facts.ingress().is_some_and(|facts| served_classes(world).any(|class| class == facts.class.as_deref()))
 }
 
 fn is_default(class: &Entry) -> bool {

@@ -1,21 +1,21 @@
 //! Where an Ingress is reached: at the proxy's own address, or else at the nodes with a proxy that is ready. A Service of type LoadBalancer
 //! that is older than the proxy may have a port of theirs; then the Ingress is told so.
 //!
-//! One key serves all Ingresses, since they share the nodes and their ports.
+//! One key serves all Ingresses, since they share the nodes and their ports. Each has one for its own changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{LoadBalancerIngress, LoadBalancerStatus};
 use serde::Deserialize;
 use xebec_api::family::Family;
 
-use super::{daemon, served, service};
+use super::{daemon, is_served, served_classes, service};
 use crate::action::{Action, EventType, Outcome};
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{self, Port, pool, serving_on, takes_traffic};
-use crate::world::{Entry, IngressFacts, Transition, World};
+use crate::world::{DaemonNode, DaemonNodes, Entry, IngressFacts, Transition, World};
 
 const COMPONENT: &str = "ingress-controller";
 const HTTP: i32 = 80;
@@ -36,27 +36,36 @@ struct IngressStatus {
 }
 
 pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
-    let concerns = match change.object.resource {
+    let object = match change.object.resource {
         // A status that somebody else has written is left: they would write it again.
-        Resource::INGRESSES => change.before.and_then(facts) != change.after.and_then(facts),
-        Resource::INGRESS_CLASSES => true,
-        _ => moves_proxy(world, change),
+        Resource::INGRESSES if change.before.and_then(facts) != change.after.and_then(facts) => change.object.clone(),
+        of if of == Resource::INGRESS_CLASSES || moves_proxy(world, change) => {
+            ObjectRef::cluster(Resource::INGRESSES, "")
+        }
+        _ => return,
     };
-    if concerns {
-        keys.insert(Key::new(Controller::IngressStatus, ObjectRef::cluster(Resource::INGRESSES, "")));
-    }
+    keys.insert(Key::new(Controller::IngressStatus, object));
 }
 
 /// Whether by this change the proxy may be reached elsewhere, or at other ports.
 pub(crate) fn moves_proxy(world: &World, change: &Transition<'_>) -> bool {
+    let is_at_nodes = || service::addresses(world).is_empty();
     match change.object.resource {
-        Resource::NODES => all_addresses(change.before) != all_addresses(change.after),
-        Resource::PODS => {
-            change.before.and_then(serving_on) != change.after.and_then(serving_on) && change.sides().any(daemon::has)
+        Resource::NODES => {
+            let has_proxy = || proxy_nodes(world).and_then(|all| daemon::serving(all.node(&change.object.name)?));
+            all_addresses(change.before) != all_addresses(change.after) && has_proxy().is_some() && is_at_nodes()
         }
-        Resource::SERVICES => service_lb::concerns_proxy(world, change),
+        Resource::PODS => {
+            let has_moved = change.before.and_then(serving_on) != change.after.and_then(serving_on);
+            has_moved && change.sides().any(daemon::has) && is_at_nodes()
+        }
+        Resource::SERVICES => service::is_it(change.object) || service_lb::concerns_proxy(world, change),
         _ => daemon::differs(change) || pool::is_in(change.object),
     }
+}
+
+fn proxy_nodes(world: &World) -> Option<&DaemonNodes> {
+    world.daemon_nodes(daemon::present(world)?)
 }
 
 fn facts(ingress: &Entry) -> Option<&IngressFacts> {
@@ -73,8 +82,11 @@ fn reached_at<'a>(node: &'a Entry, families: &[Family]) -> Vec<&'a str> {
     families.iter().filter_map(|family| facts.outside_ip(*family)).collect()
 }
 
-pub(crate) fn reconcile(world: &World) -> Outcome {
-    let mut ingresses = served(world).filter(|ingress| !ingress.is_deleting()).peekable();
+/// Looks at one Ingress; without a name at all of them.
+pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
+    let all = served_classes(world).filter(|_| object.name.is_empty()).flat_map(|class| world.ingresses_of(class));
+    let one = world.get(object).filter(|ingress| is_served(world, ingress));
+    let mut ingresses = all.chain(one).filter(|ingress| !ingress.is_deleting()).peekable();
     let mut outcome = Outcome::default();
     if ingresses.peek().is_none() {
         return outcome;
@@ -129,25 +141,30 @@ fn needed(facts: &IngressFacts) -> &'static [i32] {
 
 fn points(world: &World) -> Vec<LoadBalancerIngress> {
     let point = |address: &str| LoadBalancerIngress { ip: Some(address.to_owned()), ..LoadBalancerIngress::default() };
-    addresses(world).into_iter().map(point).collect()
+    addresses(world).map(point).collect()
 }
 
-/// Where the world outside reaches the proxy.
-pub(crate) fn addresses(world: &World) -> Vec<&str> {
+/// Where the world outside reaches the proxy: at its own addresses, or else at those of the nodes, by name, where it is ready. Nodes
+/// behind one router may be known by its address.
+pub(crate) fn addresses(world: &World) -> impl Iterator<Item = &str> {
     let own = service::addresses(world);
-    if own.is_empty() { of_nodes(world).collect() } else { own }
+    let nodes = proxy_nodes(world).filter(|_| own.is_empty()).into_iter().flat_map(DaemonNodes::by_name);
+    let mut known = BTreeSet::new();
+    own.into_iter().chain(nodes.flat_map(|node| of_node(world, node))).filter(move |address| known.insert(*address))
 }
 
-/// Those of the nodes with a proxy that is ready, of the families that it has. Nodes behind one router may be known by its address.
-fn of_nodes(world: &World) -> impl Iterator<Item = &str> {
-    let pods = daemon::present(world).into_iter().flat_map(|set| world.dependents(&set.meta().uid));
-    let nodes: BTreeMap<&str, Vec<Family>> = pods.filter_map(|pod| Some((serving_on(pod)?, families(pod)))).collect();
-    let all = nodes.into_iter().flat_map(move |(name, families)| {
-        let node = world.get(&ObjectRef::cluster(Resource::NODES, name));
-        node.map(|node| reached_at(node, &families)).unwrap_or_default()
-    });
-    let mut known = BTreeSet::new();
-    all.filter(move |address| known.insert(*address))
+/// Whether this is one of them.
+pub(crate) fn is_reached_at(world: &World, address: &str) -> bool {
+    let own = service::addresses(world);
+    let nodes = address.parse().into_iter().flat_map(|address| world.nodes_with(address));
+    let mut nodes = nodes.filter_map(|node| proxy_nodes(world)?.node(&node.reference.name));
+    if own.is_empty() { nodes.any(|node| of_node(world, node).contains(&address)) } else { own.contains(&address) }
+}
+
+/// Those of a node, of the families that its proxy has, if that is ready.
+fn of_node<'a>(world: &'a World, node: DaemonNode<'_>) -> Vec<&'a str> {
+    let entry = world.get(&ObjectRef::cluster(Resource::NODES, node.name));
+    entry.zip(daemon::serving(node)).map(|(entry, pod)| reached_at(entry, &families(pod))).unwrap_or_default()
 }
 
 fn families(pod: &Entry) -> Vec<Family> {

@@ -8,40 +8,31 @@ use serde_json::{Value, json};
 use xebec_api::fit::Demand;
 
 use crate::action::Action;
-use crate::daemon_set::fit::{demand_of_set, runs_on};
+use crate::daemon_set::fit::runs_on;
 use crate::resource::Resource;
-use crate::world::{Entry, Transition, World};
+use crate::world::{Entry, World, agent_version};
 
 /// The annotation of the template with that version.
 const VERSION: &str = "xebec.dev/agent-version";
 /// The annotation with the DaemonSet's generation after such a change, if nobody else had changed it before.
 const GENERATION: &str = "xebec.dev/own-generation";
 
-/// Whether by this change a node has an agent of another version.
-pub(super) fn concerns(change: &Transition<'_>) -> bool {
-    change.object.resource == Resource::NODES && change.before.and_then(version) != change.after.and_then(version)
-}
-
-fn version(node: &Entry) -> Option<&str> {
-    node.facts.node()?.agent_version.as_deref()
-}
-
-/// The version of all agents whose nodes run pods that ask for this, if it is one.
-fn common<'a>(world: &'a World, demand: &Demand) -> Option<&'a str> {
-    let mut versions = world.all(Resource::NODES).filter(|node| runs_on(demand, node)).map(version);
+/// The version of these agents, if it is one.
+fn common<'a>(mut versions: impl Iterator<Item = Option<&'a str>>) -> Option<&'a str> {
     let first = versions.next()??;
     versions.all(|version| version == Some(first)).then_some(first)
 }
 
 /// The annotations of a new template.
 pub(super) fn annotations(world: &World, demand: Option<Demand>) -> Option<Value> {
-    let version = common(world, &demand?)?;
+    let demand = demand?;
+    let version = common(world.all(Resource::NODES).filter(|node| runs_on(&demand, node)).map(agent_version))?;
     Some(json!({VERSION: version}))
 }
 
 /// Has the pods replaced, if all agents have another version than the template names.
 pub(super) fn settle(world: &World, set: &Entry) -> Option<Action> {
-    let version = common(world, &demand_of_set(set)?)?;
+    let version = common(world.daemon_nodes(set)?.versions())?;
     if set.object.to_value()["spec"]["template"]["metadata"]["annotations"][VERSION] == version {
         return None;
     }

@@ -20,9 +20,8 @@ use jiff::Timestamp;
 use super::taints::evicting_since;
 use super::{MonitoredNode, key};
 use crate::controller::Key;
-use crate::resource::Resource;
 use crate::time::Moment;
-use crate::world::{Entry, NodeFacts, Readiness, Transition, World, ZonePlace};
+use crate::world::{Entry, Readiness, Transition, World, ZonePlace};
 
 /// Where so many of a hundred nodes are not ready, it is the zone that has a problem.
 const BROKEN_PERCENT: usize = 55;
@@ -115,9 +114,7 @@ pub(super) fn concern(world: &World, change: &Transition<'_>, keys: &mut BTreeSe
         let after = sizes(world, zone.as_deref());
         if EvictionRate::of(after) != EvictionRate::of(before(after, zone.as_deref(), change)) {
             // Those that do not count in the zone wait for it too.
-            let waits = |facts: &NodeFacts| facts.zone == *zone && facts.readiness != Readiness::Ready;
-            let waiting = world.all(Resource::NODES).filter(|node| node.facts.node().is_some_and(waits));
-            keys.extend(waiting.map(|node| key(&node.reference.name)));
+            keys.extend(world.unready_nodes(zone.as_deref()).map(|node| key(&node.reference.name)));
         }
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn of_services<'a>(
 }
 
 /// For each Service the place of the first with which it has an address in common, be it by way of others.
-fn groups(addresses: &[BTreeSet<IpAddr>]) -> Vec<usize> {
+pub(super) fn groups(addresses: &[BTreeSet<IpAddr>]) -> Vec<usize> {
     let (mut groups, mut first): (Vec<usize>, BTreeMap<IpAddr, usize>) = Default::default();
     for (place, own) in addresses.iter().enumerate() {
         let met: BTreeSet<usize> =

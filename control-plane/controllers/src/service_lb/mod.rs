@@ -1,9 +1,9 @@
 //! Gives Services of type LoadBalancer their addresses.
 //!
 //! Where people have set addresses aside (`pool.rs`), each Service gets one of these, or one of each family, as it asks for (`wishes.rs`).
-//! One node answers for them by ARP and neighbour discovery (`announcers.rs`). Else it gets those addresses of the cluster's nodes that are
-//! of its families, as the world outside knows them. Each node leads what comes to a Service's ports at its addresses to its endpoints, so
-//! they are good as soon as they are written.
+//! One of the nodes that can (`candidates.rs`) answers for them by ARP and neighbour discovery (`announcers.rs`). Else it gets those addresses
+//! of the cluster's nodes that are of its families, as the world outside knows them. Each node leads what comes to a Service's ports at its
+//! addresses to its endpoints, so they are good as soon as they are written.
 //!
 //! The proxy for Ingresses has a Service with an address of the pool, and those of Gateways are reached there too. All lead to its pods.
 //!
@@ -16,6 +16,7 @@
 //! own key follows it and its pods, and takes in those that want the same ports (`rivals.rs`).
 
 mod announcers;
+mod candidates;
 pub(crate) mod pool;
 mod rivals;
 mod wishes;
@@ -34,9 +35,9 @@ use crate::controller::{Controller, Key};
 use crate::ingress::daemon;
 use crate::resource::{ObjectRef, Resource};
 use crate::world::{Entry, NodeFacts, Readiness, Transition, World};
-use announcers::{Announcement, of_services};
+use candidates::choose_announcers;
 use pool::{AddressRequest, Pool};
-pub(crate) use rivals::{concerns_proxy, lost, lost_by_proxy};
+pub(crate) use rivals::{concerns_proxy, lost_by, lost_by_proxy, rivals_of};
 use wishes::wishes;
 
 /// Nodes with this label are left out.
@@ -170,11 +171,7 @@ fn from_pool(world: &World, pool: &Pool) -> Vec<Action> {
         services(world).partition(|one| !one.ports.is_empty());
     services.sort_by_cached_key(age);
     let given = give(world, pool, &services);
-    let nodes = Nodes::of(world, &services);
-    let posts = services.iter().zip(&given).map(|(one, given)| post(world, one, given, &nodes)).collect();
-    let addresses: Vec<BTreeSet<IpAddr>> =
-        given.iter().map(|given| given.iter().flatten().copied().collect()).collect();
-    let announcers = of_services(posts, &addresses, &nodes.all);
+    let announcers = choose_announcers(world, &services, &given);
     let refusals = services.iter().zip(&given).flat_map(|(one, given)| {
         given.iter().filter_map(move |given| Some(no_address(one.entry, given.as_ref().err()?)))
     });
@@ -200,51 +197,6 @@ fn is_taken(world: &World) -> impl Fn(IpAddr) -> bool {
     let others = others.flat_map(|service| &service.ingress).filter_map(|point| point.ip.as_deref()?.parse().ok());
     let others: BTreeSet<IpAddr> = others.collect();
     move |address| others.contains(&address) || world.nodes_with(address).next().is_some()
-}
-
-/// The nodes that can answer for addresses, by name, as far as they have a chance to.
-struct Nodes<'a> {
-    all: BTreeSet<&'a str>,
-    /// Those of them that have an address of IPv6.
-    of_ipv6: BTreeSet<&'a str>,
-}
-
-impl<'a> Nodes<'a> {
-    /// Those that answer for one of the Services or may have to, and as many more as there are Services: of nodes that answer for equally
-    /// few the first is chosen, so no later one can be.
-    fn of(world: &'a World, services: &[Claimant<'a>]) -> Self {
-        let answering = services.iter().filter_map(|one| one.entry.meta().annotations.get(ANNOUNCED_BY));
-        let serving = services.iter().filter_map(|one| serving(world, one.entry, &one.service?.spec)).flatten();
-        let named = answering.map(String::as_str).chain(serving).filter_map(|name| node(world, name));
-        let first = Family::ALL.into_iter().flat_map(|family| world.balancing_nodes(family).take(services.len()));
-        let nodes: Vec<&Entry> = named.chain(first).collect();
-        let with = |is_meant: fn(&str) -> bool| {
-            let nodes = nodes.iter().filter(|node| addresses(node).any(is_meant));
-            nodes.map(|node| &*node.reference.name).collect()
-        };
-        Self { all: with(|_| true), of_ipv6: with(|address| Family::of_text(address) == Family::V6) }
-    }
-}
-
-/// A node without IPv6 answers for addresses of IPv6 only where no other could: nobody reaches them there.
-fn post<'a>(
-    world: &'a World,
-    one: &Claimant<'a>,
-    given: &[Result<IpAddr, String>],
-    nodes: &Nodes<'a>,
-) -> Announcement<'a> {
-    let by = one.entry.meta().annotations.get(ANNOUNCED_BY).map(String::as_str);
-    if given.iter().all(Result::is_err) {
-        return Announcement { by, only: Some(BTreeSet::new()) };
-    }
-    let serving = one.service.and_then(|service| serving(world, one.entry, &service.spec));
-    let is_of_ipv6 = given.iter().flatten().any(IpAddr::is_ipv6);
-    let able = match &serving {
-        _ if !is_of_ipv6 => BTreeSet::new(),
-        Some(serving) => serving.intersection(&nodes.of_ipv6).copied().collect(),
-        None => nodes.of_ipv6.clone(),
-    };
-    Announcement { by, only: if able.is_empty() { serving } else { Some(able) } }
 }
 
 /// First where it is reached, then who answers for that.

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Claimant, Port, age, claimant, has_pool, may_be_balanced, ports, services};
-use crate::ingress::{NAMESPACE, daemon, service as proxy_service};
+use crate::ingress::{daemon, service as proxy_service};
 use crate::resource::ObjectRef;
-use crate::world::{Transition, World};
+use crate::world::{Entry, Transition, World};
 
 /// The ports of the nodes that the proxy for Ingresses asks for and somebody else has.
 pub(crate) fn lost_by_proxy(world: &World) -> Vec<(Port, &ObjectRef)> {
@@ -15,17 +15,22 @@ pub(crate) fn lost_by_proxy(world: &World) -> Vec<(Port, &ObjectRef)> {
     own.map(|proxy| proxy.lost).unwrap_or_default()
 }
 
-/// The same for each Service too. The proxy is known by its DaemonSet. Where Services have addresses of the pool, nobody loses any.
-pub(crate) fn lost(world: &World) -> BTreeMap<&ObjectRef, Vec<(Port, &ObjectRef)>> {
-    let claimants = if has_pool(world) { Vec::new() } else { all(world) };
-    claimants.into_iter().map(|claimant| (&claimant.entry.reference, claimant.lost)).collect()
+/// The same for a Service. Where Services have addresses of the pool, nobody loses any.
+pub(crate) fn lost_by<'a>(world: &'a World, service: &ObjectRef) -> Vec<(Port, &'a ObjectRef)> {
+    let claimants = if has_pool(world) { Vec::new() } else { of(world, service) };
+    claimants.into_iter().find(|one| one.entry.reference == *service).map(|own| own.lost).unwrap_or_default()
 }
 
-/// Whether a changed Service is a load balancer that leads to the proxy, or may take a port from one or from the proxy itself.
+/// Those who may get or lose a port of the nodes because a Service has changed. The proxy is known by its DaemonSet.
+pub(crate) fn rivals_of<'a>(world: &'a World, change: &Transition<'_>) -> impl Iterator<Item = &'a Entry> {
+    let ports = ports_of(change);
+    let rivals = if ports.is_empty() || has_pool(world) { Vec::new() } else { around(world, ports) };
+    rivals.into_iter().map(|one| one.entry)
+}
+
+/// Whether the proxy is one of them.
 pub(crate) fn concerns_proxy(world: &World, change: &Transition<'_>) -> bool {
-    let is_near = |object: &ObjectRef| &*object.namespace == NAMESPACE;
-    let has_rival = || around(world, ports_of(change)).iter().any(|one| is_near(&one.entry.reference));
-    change.sides().any(may_be_balanced) && (is_near(change.object) || !has_pool(world) && has_rival())
+    rivals_of(world, change).any(|rival| rival.reference == daemon::reference())
 }
 
 /// The Services that are to be looked at when one has changed.

@@ -59,8 +59,7 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             attached.filter_map(|(_, attachment)| attachment.volume.as_deref()).for_each(look_at);
         }
         Resource::CSI_DRIVERS => {
-            let of_driver = |volume: &&Entry| csi(volume).is_some_and(|csi| csi.driver == *change.object.name);
-            world.all(Resource::VOLUMES).filter(of_driver).for_each(|volume| look_at(&volume.reference.name));
+            world.volumes_of(&change.object.name).for_each(|volume| look_at(&volume.reference.name))
         }
         _ => {}
     }

@@ -16,6 +16,7 @@ use super::facts::Facts;
 use super::keys::IndexKey;
 use super::labels::Labels;
 use super::ranges::TakenRanges;
+use super::reads::Reads;
 use crate::resource::{ObjectRef, Resource};
 
 #[derive(Default)]
@@ -25,6 +26,7 @@ pub(super) struct Index {
     pods_on: Buckets<Arc<str>>,
     pub(super) labels: Labels,
     pub(super) ranges: TakenRanges,
+    pub(super) reads: Reads,
     ready_nodes: usize,
     missing: BTreeMap<Arc<str>, Duration>,
     by_key: Buckets<IndexKey>,
@@ -93,7 +95,7 @@ impl Index {
     }
 
     pub(super) fn dependents<'a>(&'a self, uid: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        entries(self.dependents.get(uid))
+        self.reads.of(entries(self.dependents.get(uid)))
     }
 
     pub(super) fn dependents_of<'a>(
@@ -101,15 +103,20 @@ impl Index {
         uid: &str,
         resource: Resource,
     ) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        entries_of(self.dependents.get(uid), resource)
+        self.reads.of(entries_of(self.dependents.get(uid), resource))
     }
 
     pub(super) fn pods_on<'a>(&'a self, node: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        entries(self.pods_on.get(node))
+        self.reads.of(entries(self.pods_on.get(node)))
     }
 
     pub(super) fn found_by<'a>(&'a self, key: &IndexKey) -> impl Iterator<Item = &'a Entry> + use<'a> {
-        entries(self.by_key.get(key))
+        self.reads.of(entries(self.by_key.get(key)))
+    }
+
+    /// Those under all keys from the first to the last.
+    pub(super) fn found_between(&self, first: IndexKey, last: IndexKey) -> impl Iterator<Item = &Entry> {
+        self.reads.of(self.by_key.range(first..=last).flat_map(|(_, bucket)| entries(Some(bucket))))
     }
 
     pub(super) fn count_by(&self, key: &IndexKey) -> usize {
@@ -122,7 +129,7 @@ impl Index {
         let by_key = by_key.take_while(move |(key, _)| {
             matches!(key, IndexKey::Named(named) if named.resource == resource && &*named.namespace == namespace)
         });
-        by_key.flat_map(|(_, bucket)| entries(Some(bucket)))
+        self.reads.of(by_key.flat_map(|(_, bucket)| entries(Some(bucket))))
     }
 
     pub(super) fn ended(&self) -> &BTreeSet<EndedPod> {

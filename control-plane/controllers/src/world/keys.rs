@@ -1,5 +1,5 @@
-//! Claims, volumes, attachments and pods by what ties them together; Gateways and routes by what they name; nodes by their zones, addresses
-//! and ranges; and load balancers.
+//! Claims, volumes, attachments and pods by what ties them together; Gateways and routes by what they name; Ingresses by their classes; nodes
+//! by their zones, addresses and ranges; and load balancers.
 
 use std::net::IpAddr;
 
@@ -7,7 +7,8 @@ use ipnetwork::IpNetwork;
 use xebec_api::family::Family;
 
 use super::facts::Facts;
-use super::{AttachmentFacts, Entry, NodeFacts, VolumeFacts, World, ZonePlace};
+use super::{AttachmentFacts, ClaimFacts, Entry, NodeFacts, Readiness, VolumeFacts, World, ZonePlace};
+use crate::ingress::restricts;
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{Port, addresses, may_be_balanced, ports};
 
@@ -18,6 +19,12 @@ pub(super) enum IndexKey {
     Reserved(ObjectRef),
     /// Volumes of this class that are for no claim.
     Free(String),
+    /// Volumes whose files are on this node.
+    KeptOn(String),
+    /// Volumes of this driver.
+    Driver(String),
+    /// Claims and volumes that name this class of attributes.
+    Attributes(String),
     /// Claims that have this volume, or name it.
     Volume(String),
     /// Claims that wait for a volume of this class, if they name one.
@@ -30,8 +37,14 @@ pub(super) enum IndexKey {
     AttachedTo(String),
     /// Gateways and routes that name this object.
     Named(ObjectRef),
+    /// Ingresses that name this class, or none.
+    IngressOf(Option<String>),
+    /// Those of them that admit clients by their addresses.
+    RestrictingOf(Option<String>),
     /// Nodes that count here.
     Zone(ZonePlace),
+    /// Nodes of this zone, or of none, that are not ready, whether they count or not.
+    Unready(Option<String>),
     /// Services that are load balancers, or were.
     Balanced,
     /// Those of them with this port.
@@ -40,6 +53,8 @@ pub(super) enum IndexKey {
     Balancing(Family),
     /// Nodes with this address.
     Address(IpAddr),
+    /// The IPAddress of this name.
+    Given(IpAddr),
     /// Nodes without a range for pods.
     WithoutRange,
     /// The same, and those that have one of IPv4 alone.
@@ -48,7 +63,6 @@ pub(super) enum IndexKey {
 
 impl IndexKey {
     pub(super) fn of(entry: &Entry) -> Vec<IndexKey> {
-        let claim = |namespace: &str, name: &str| ObjectRef::new(Resource::CLAIMS, namespace, name);
         match &entry.facts {
             Facts::Pod(pod) => {
                 let facts = pod.pod();
@@ -60,14 +74,8 @@ impl IndexKey {
                 });
                 volumes.chain(devices).map(|(of, name)| IndexKey::User(entry.reference.sibling(of, name))).collect()
             }
-            Facts::Volume(volume) => vec![match &volume.claim {
-                Some(reference) => IndexKey::Reserved(claim(&reference.namespace, &reference.name)),
-                None => IndexKey::Free(volume.class.clone()),
-            }],
-            Facts::Claim(claim) => vec![match &claim.volume {
-                Some(volume) => IndexKey::Volume(volume.clone()),
-                None => IndexKey::Waiting(claim.class.clone()),
-            }],
+            Facts::Volume(volume) => of_volume(volume),
+            Facts::Claim(claim) => of_claim(claim),
             Facts::Attachment(attachment) => {
                 let volume = attachment.volume.clone().map(IndexKey::Attached);
                 volume.into_iter().chain([IndexKey::AttachedTo(attachment.node.clone())]).collect()
@@ -75,14 +83,48 @@ impl IndexKey {
             Facts::Gateway(facts) => facts.named(&entry.reference.namespace).into_iter().map(IndexKey::Named).collect(),
             Facts::Node(node) => node.node().map(|node| of_node(entry, node)).unwrap_or_default(),
             _ if entry.reference.resource == Resource::SERVICES && may_be_balanced(entry) => of_balancer(entry),
-            _ => Vec::new(),
+            _ if entry.reference.resource == Resource::IP_ADDRESSES => {
+                entry.reference.name.parse().map(IndexKey::Given).into_iter().collect()
+            }
+            _ => of_ingress(entry),
         }
     }
+}
+
+fn of_volume(volume: &VolumeFacts) -> Vec<IndexKey> {
+    let mut keys = vec![match &volume.claim {
+        Some(claim) => IndexKey::Reserved(ObjectRef::new(Resource::CLAIMS, &claim.namespace, &claim.name)),
+        None => IndexKey::Free(volume.class.clone()),
+    }];
+    keys.extend(volume.kept_on.clone().map(IndexKey::KeptOn));
+    keys.extend(volume.csi.as_ref().map(|csi| IndexKey::Driver(csi.driver.clone())));
+    keys.extend(of_attributes(&volume.attributes));
+    keys
+}
+
+fn of_claim(claim: &ClaimFacts) -> Vec<IndexKey> {
+    let binding = match &claim.volume {
+        Some(volume) => IndexKey::Volume(volume.clone()),
+        None => IndexKey::Waiting(claim.class.clone()),
+    };
+    let attributes = std::iter::once(&claim.attributes).chain(&claim.applied_attributes);
+    attributes.filter_map(|class| of_attributes(class)).chain([binding]).collect()
+}
+
+fn of_attributes(class: &str) -> Option<IndexKey> {
+    (!class.is_empty()).then(|| IndexKey::Attributes(class.to_owned()))
+}
+
+fn of_ingress(entry: &Entry) -> Vec<IndexKey> {
+    let Some(facts) = entry.facts.ingress() else { return Vec::new() };
+    let restricting = restricts(entry).then(|| IndexKey::RestrictingOf(facts.class.clone()));
+    restricting.into_iter().chain([IndexKey::IngressOf(facts.class.clone())]).collect()
 }
 
 fn of_node(entry: &Entry, node: &NodeFacts) -> Vec<IndexKey> {
     let mut keys: Vec<IndexKey> = node.all_ips().filter_map(|ip| ip.parse().ok()).map(IndexKey::Address).collect();
     keys.extend(ZonePlace::of(entry).map(IndexKey::Zone));
+    keys.extend((node.readiness != Readiness::Ready).then(|| IndexKey::Unready(node.zone.clone())));
     keys.extend(node.pod_cidrs.is_empty().then_some(IndexKey::WithoutRange));
     keys.extend(node.pod_cidrs.iter().all(IpNetwork::is_ipv4).then_some(IndexKey::WithoutIpv6Range));
     keys.extend(addresses(entry).map(|address| IndexKey::Balancing(Family::of_text(address))));
@@ -110,6 +152,21 @@ impl World {
 
     fn volumes<'a>(&'a self, key: &IndexKey) -> impl Iterator<Item = (&'a Entry, &'a VolumeFacts)> + use<'a> {
         self.index.found_by(key).filter_map(|entry| Some((entry, entry.facts.volume()?)))
+    }
+
+    /// The volumes whose files are on a node.
+    pub(crate) fn volumes_kept_on<'a>(&'a self, node: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        self.index.found_by(&IndexKey::KeptOn(node.to_owned()))
+    }
+
+    /// The volumes of a driver.
+    pub(crate) fn volumes_of<'a>(&'a self, driver: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        self.index.found_by(&IndexKey::Driver(driver.to_owned()))
+    }
+
+    /// Whether a claim or a volume names a class of attributes.
+    pub(crate) fn has_attributes(&self, class: &str) -> bool {
+        self.index.count_by(&IndexKey::Attributes(class.to_owned())) > 0
     }
 
     /// The claims that have this volume, or name it.
@@ -157,6 +214,21 @@ impl World {
         self.index.naming_in(resource, namespace)
     }
 
+    /// The Ingresses that name this class, or none.
+    pub(crate) fn ingresses_of<'a>(&'a self, class: Option<&str>) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        self.index.found_by(&IndexKey::IngressOf(class.map(str::to_owned)))
+    }
+
+    /// Whether one of them admits clients by their addresses.
+    pub(crate) fn has_restricting(&self, class: Option<&str>) -> bool {
+        self.index.count_by(&IndexKey::RestrictingOf(class.map(str::to_owned))) > 0
+    }
+
+    /// The nodes of this zone, or of none, that are not ready.
+    pub(crate) fn unready_nodes<'a>(&'a self, zone: Option<&str>) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        self.index.found_by(&IndexKey::Unready(zone.map(str::to_owned)))
+    }
+
     /// The nodes that count here.
     pub fn nodes_at<'a>(&'a self, place: &ZonePlace) -> impl Iterator<Item = &'a Entry> + use<'a> {
         self.index.found_by(&IndexKey::Zone(place.clone()))
@@ -185,6 +257,16 @@ impl World {
     /// The nodes that have this address.
     pub(crate) fn nodes_with(&self, address: IpAddr) -> impl Iterator<Item = &Entry> {
         self.index.found_by(&IndexKey::Address(address))
+    }
+
+    /// The nodes that have an address in this range.
+    pub(crate) fn nodes_in(&self, range: IpNetwork) -> impl Iterator<Item = &Entry> {
+        self.index.found_between(IndexKey::Address(range.network()), IndexKey::Address(range.broadcast()))
+    }
+
+    /// The IPAddresses in this range.
+    pub(crate) fn addresses_in(&self, range: IpNetwork) -> impl Iterator<Item = &Entry> {
+        self.index.found_between(IndexKey::Given(range.network()), IndexKey::Given(range.broadcast()))
     }
 
     /// The nodes that lack a range for pods of a family that the cluster has, by name.

@@ -16,6 +16,7 @@ mod keys;
 mod labels;
 mod metrics;
 mod ranges;
+mod reads;
 mod taints;
 mod zone;
 
@@ -35,7 +36,7 @@ use crate::resource::{ObjectRef, Resource};
 use crate::time::Moment;
 
 use daemons::Daemons;
-pub(crate) use daemons::{DaemonNode, DaemonNodes, NodeGroup};
+pub(crate) use daemons::{DaemonNode, DaemonNodes, NodeGroup, agent_version, has_other_agent};
 pub use entry::Entry;
 pub use facts::{Facts, Scaled};
 pub use gateway::{GatewayFacts, RouteFacts};
@@ -285,8 +286,14 @@ impl World {
         self.revision
     }
 
+    /// How many objects have been read so far.
+    pub fn reads(&self) -> usize {
+        self.index.reads.count()
+    }
+
     /// An object by name.
     pub fn get(&self, object: &ObjectRef) -> Option<&Entry> {
+        self.index.reads.add(1);
         self.objects.get(object).map(|entry| &**entry)
     }
 
@@ -305,15 +312,16 @@ impl World {
     pub fn all(&self, resource: Resource) -> impl Iterator<Item = &Entry> {
         let first = ObjectRef::cluster(resource, "");
         let from = self.objects.range((Bound::Included(first), Bound::Unbounded));
-        from.take_while(move |(object, _)| object.resource == resource).map(|(_, entry)| &**entry)
+        let all = from.take_while(move |(object, _)| object.resource == resource);
+        self.index.reads.of(all.map(|(_, entry)| &**entry))
     }
 
     /// The objects of a resource in a namespace, by name.
     pub fn in_namespace<'a>(&'a self, resource: Resource, namespace: &str) -> impl Iterator<Item = &'a Entry> {
         let first = ObjectRef::new(resource, namespace, "");
         let from = self.objects.range((Bound::Included(first), Bound::Unbounded));
-        from.take_while(move |(object, _)| object.resource == resource && &*object.namespace == namespace)
-            .map(|(_, entry)| &**entry)
+        let all = from.take_while(move |(object, _)| object.resource == resource && &*object.namespace == namespace);
+        self.index.reads.of(all.map(|(_, entry)| &**entry))
     }
 
     /// The objects that name this uid as an owner.
@@ -333,7 +341,9 @@ impl World {
 
     /// The objects of a resource in a namespace that nothing controls.
     pub fn orphans<'a>(&'a self, resource: Resource, namespace: &Arc<str>) -> impl Iterator<Item = &'a Entry> {
-        self.index.labels.orphans(resource, namespace, None).into_iter()
+        let orphans = self.index.labels.orphans(resource, namespace, None);
+        self.index.reads.add(orphans.len());
+        orphans.into_iter()
     }
 
     /// Those of them that a selector means, by name.
@@ -344,6 +354,7 @@ impl World {
         selector: &LabelSelector,
     ) -> Vec<&Entry> {
         let mut orphans = self.index.labels.orphans(resource, namespace, Some(selector));
+        self.index.reads.add(orphans.len());
         orphans.retain(|orphan| selector.matches(&orphan.meta().labels));
         orphans.sort_by_key(|orphan| &orphan.reference.name);
         orphans
@@ -374,6 +385,7 @@ impl World {
     pub fn pods_selected<'a>(&'a self, namespace: &str, selector: &LabelSelector) -> Vec<&'a Entry> {
         let all = || self.in_namespace(Resource::PODS, namespace).collect();
         let mut pods = self.index.labels.pods(namespace, selector).unwrap_or_else(all);
+        self.index.reads.add(pods.len());
         pods.retain(|pod| &*pod.reference.namespace == namespace && selector.matches(&pod.meta().labels));
         pods.sort_by_key(|pod| &pod.reference.name);
         pods
@@ -381,7 +393,7 @@ impl World {
 
     /// The Services, budgets or workloads of a resource whose selectors mean this object.
     pub fn selecting<'a>(&'a self, resource: Resource, selected: &'a Entry) -> impl Iterator<Item = &'a Entry> {
-        self.index.labels.selecting(resource, selected).filter(|entry| {
+        self.index.reads.of(self.index.labels.selecting(resource, selected)).filter(|entry| {
             entry.reference.namespace == selected.reference.namespace
                 && entry.facts.any_selector().is_some_and(|selector| selector.matches(&selected.meta().labels))
         })

@@ -7,6 +7,7 @@ mod account_secrets;
 mod attachments;
 mod autoscalers;
 mod cluster_policies;
+mod costs;
 mod cron_jobs;
 mod definitions;
 mod deployments;

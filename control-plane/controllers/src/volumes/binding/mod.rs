@@ -59,10 +59,7 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             waiting.for_each(|claim| look_at(&claim.reference));
         }
         Resource::NODES if change.after.is_none() => {
-            let kept_there = |volume: &&Entry| {
-                volume.facts.volume().is_some_and(|volume| volume.kept_on.as_deref() == Some(&*object.name))
-            };
-            world.all(Resource::VOLUMES).filter(kept_there).for_each(|volume| look_at(&volume.reference));
+            world.volumes_kept_on(&object.name).for_each(|volume| look_at(&volume.reference));
         }
         _ => {}
     }

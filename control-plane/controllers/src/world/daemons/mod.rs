@@ -124,13 +124,17 @@ pub(crate) struct DaemonNodes {
     nodes: BTreeMap<Arc<str>, (Fit, Vec<Arc<Entry>>)>,
     groups: BTreeMap<Likeness, Members>,
     unselected: BTreeSet<ObjectRef>,
+    /// How many of the nodes that should run a pod have an agent of each version.
+    versions: BTreeMap<Option<Box<str>>, usize>,
 }
 
 impl DaemonNodes {
     fn new(world: &World, set: &Entry, demand: Demand, selector: LabelSelector) -> Self {
-        let (nodes, groups, unselected) = Default::default();
-        let mut all = Self { demand, selector, nodes, groups, unselected };
-        world.all(Resource::NODES).for_each(|node| all.edit(world, &node.reference.name, |_| {}));
+        let (nodes, groups, unselected, versions) = Default::default();
+        let mut all = Self { demand, selector, nodes, groups, unselected, versions };
+        for node in world.all(Resource::NODES) {
+            all.follow_node(world, &Transition { object: &node.reference, before: None, after: Some(node) });
+        }
         controlled(world, set, Resource::PODS).for_each(|pod| all.insert(world, pod));
         all
     }
@@ -138,6 +142,21 @@ impl DaemonNodes {
     /// The pods that the set controls though its selector does not mean them. They count on no node.
     pub(crate) fn unselected(&self) -> impl Iterator<Item = &ObjectRef> {
         self.unselected.iter()
+    }
+
+    /// What its pods ask of their nodes.
+    pub(crate) fn demand(&self) -> &Demand {
+        &self.demand
+    }
+
+    /// The versions of the agents whose nodes should run a pod, each once.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = Option<&str>> {
+        self.versions.keys().map(Option::as_deref)
+    }
+
+    /// All of them, by name.
+    pub(crate) fn by_name(&self) -> impl Iterator<Item = DaemonNode<'_>> {
+        self.nodes.iter().map(|(name, (fit, pods))| DaemonNode { name, fit: *fit, pods })
     }
 
     /// Nodes whose pods have been ready for less than `min_ready` are in groups of their own.
@@ -155,7 +174,7 @@ impl DaemonNodes {
         parts.filter_map(group).collect()
     }
 
-    fn node(&self, name: &str) -> Option<DaemonNode<'_>> {
+    pub(crate) fn node(&self, name: &str) -> Option<DaemonNode<'_>> {
         self.nodes.get_key_value(name).map(|(name, (fit, pods))| DaemonNode { name, fit: *fit, pods })
     }
 
@@ -172,6 +191,19 @@ impl DaemonNodes {
         if let Some(node) = fit::node_of(pod) {
             self.edit(world, node, |pods| pods.retain(|other| other.reference != pod.reference));
         }
+    }
+
+    fn follow_node(&mut self, world: &World, change: &Transition<'_>) {
+        let runs = |node: &&Entry| fit::runs_on(&self.demand, node);
+        let [before, after] = [change.before, change.after].map(|node| node.filter(runs).map(agent_version));
+        if let Some(version) = after {
+            *self.versions.entry(version.map(Box::from)).or_default() += 1;
+        }
+        if let Some(version) = before {
+            self.versions.entry(version.map(Box::from)).and_modify(|nodes| *nodes -= 1);
+            self.versions.retain(|_, nodes| *nodes > 0);
+        }
+        self.edit(world, &change.object.name, |_| {});
     }
 
     /// Changes the pods of a node, looks at the node again, and puts it into its group.
@@ -196,6 +228,16 @@ impl DaemonNodes {
     }
 }
 
+/// That of a node's agent, if it has told it.
+pub(crate) fn agent_version(node: &Entry) -> Option<&str> {
+    node.facts.node()?.agent_version.as_deref()
+}
+
+/// Whether by this change a node has an agent of another version.
+pub(crate) fn has_other_agent(change: &Transition<'_>) -> bool {
+    change.before.and_then(agent_version) != change.after.and_then(agent_version)
+}
+
 /// The nodes of all sets that can be read, by the sets' uids.
 #[derive(Default)]
 pub(super) struct Daemons(BTreeMap<String, DaemonNodes>);
@@ -209,8 +251,8 @@ impl Daemons {
     pub(super) fn follow(&mut self, world: &World, change: &Transition<'_>) {
         match change.object.resource {
             Resource::DAEMON_SETS => self.follow_set(world, change),
-            Resource::NODES if fit::may_differ(change) => {
-                self.0.values_mut().for_each(|nodes| nodes.edit(world, &change.object.name, |_| {}));
+            Resource::NODES if fit::may_differ(change) || has_other_agent(change) => {
+                self.0.values_mut().for_each(|nodes| nodes.follow_node(world, change));
             }
             Resource::PODS => {
                 if let Some((nodes, pod)) = self.controlling(change.before) {

@@ -83,6 +83,7 @@ proptest! {
         if let Some((set, kept)) = set.zip(world.daemons.0.get("log")) {
             let anew = DaemonNodes::new(&world, set, fit::demand_of_set(set).unwrap(), kept.selector.clone());
             prop_assert_eq!((&kept.groups, &kept.unselected), (&anew.groups, &anew.unselected));
+            prop_assert_eq!(&kept.versions, &anew.versions);
         }
     }
 }
