@@ -118,7 +118,7 @@ fn labels(asker: &Value, path: &FieldPath, said: &mut Vec<String>) {
     let options = asker["securityContext"]["seLinuxOptions"].as_object();
     if options.is_some_and(|options| !options.is_empty()) {
         let at = path.child("securityContext").child("seLinuxOptions");
-        said.push(format!("{at}: containers get no labels: nodes with SELinux refuse the pod, others run it without"));
+        said.push(format!("{at}: only nodes with SELinux give labels; others run the pod without"));
     }
 }
 
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_for_labels_of_selinux_is_told_that_there_are_none() {
+    fn who_asks_for_labels_of_selinux_is_told_where_there_are_none() {
         let said =
             |options: Value| of(&kinds::POD, &pod(&json!({"securityContext": {"seLinuxOptions": options}})), None);
         assert!(said(json!({"level": "s0"}))[0].starts_with("spec.containers[0].securityContext.seLinuxOptions: "));

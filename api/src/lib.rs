@@ -45,6 +45,7 @@ pub mod object;
 pub mod openapi;
 pub mod patch;
 pub mod pod;
+pub mod pod_certificate;
 pub mod protobuf;
 pub mod qos;
 pub mod quantity;

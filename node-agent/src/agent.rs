@@ -174,7 +174,7 @@ impl Agent {
             tracing::warn!(%error, "no storage driver can be used on this node");
         }
         let connecting = pod_network(&config, &network)?;
-        let node = Node::new(config, runtime, connecting, link.uplink, link.tokens, csi)?;
+        let node = Node::new(config, runtime, connecting, link.uplink, (link.tokens, link.objects), csi)?;
         let neighbours = neighbours(&node.config, link.finder, &link.tls);
         let node = Arc::new(Node { images: node.images.beside(neighbours), ..node });
         let shares = node.config.share_images;

@@ -2,6 +2,7 @@
 
 mod acknowledge;
 mod agent;
+mod certificates;
 pub mod cgroups;
 pub mod cni;
 mod config;

@@ -28,7 +28,7 @@ use crate::devices::Devices;
 use crate::facts;
 use crate::images::OwnImage;
 use crate::images::registry::{Patience, Pulls};
-use crate::link::{TokenIssuer, Uplink};
+use crate::link::{Objects, TokenIssuer, Uplink};
 use crate::logs::{LogStore, VAR_LOG};
 use crate::network::PodNetwork;
 use crate::numa::Numa;
@@ -54,6 +54,8 @@ pub struct Node {
     pub images: Pulls,
     /// Gives pods their tokens.
     pub tokens: Arc<dyn TokenIssuer>,
+    /// By which pods' certificates are asked for.
+    pub objects: Arc<dyn Objects>,
     /// Asks storage drivers for volumes.
     pub csi: Arc<Csi>,
     /// Keeps logs.
@@ -91,7 +93,7 @@ impl Node {
         runtime: Arc<dyn Runtime>,
         network: Arc<dyn PodNetwork>,
         uplink: Uplink,
-        tokens: Arc<dyn TokenIssuer>,
+        (tokens, objects): (Arc<dyn TokenIssuer>, Arc<dyn Objects>),
         csi: Arc<Csi>,
     ) -> Result<Node, SaveError> {
         let layout = Layout::new(&config.data_dir);
@@ -128,6 +130,7 @@ impl Node {
             network,
             uplink,
             tokens,
+            objects,
             csi,
         })
     }
@@ -142,7 +145,7 @@ impl Node {
     pub fn security_modules(&self) -> Modules {
         Modules {
             apparmor: has_apparmor(),
-            selinux: Path::new("/sys/fs/selinux/enforce").exists(),
+            selinux: facts::has_selinux(),
             user_namespaces: facts::has_user_namespaces(),
         }
     }

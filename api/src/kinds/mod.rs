@@ -25,6 +25,7 @@ mod flow_control;
 mod horizontal_pod_autoscaler;
 mod lease;
 mod networking;
+mod pod_certificate_request;
 mod pod_disruption_budget;
 mod priority_class;
 mod rbac;
@@ -49,6 +50,7 @@ pub use horizontal_pod_autoscaler::{HORIZONTAL_POD_AUTOSCALER, HORIZONTAL_POD_AU
 pub use kind::{Kind, Scope, Verb};
 pub use lease::LEASE;
 pub use networking::*;
+pub use pod_certificate_request::POD_CERTIFICATE_REQUEST;
 pub use pod_disruption_budget::POD_DISRUPTION_BUDGET;
 pub use priority_class::PRIORITY_CLASS;
 pub use rbac::*;
@@ -113,6 +115,7 @@ static KINDS: &[&Kind] = &[
     &CLUSTER_ROLE_BINDING,
     &CERTIFICATE_SIGNING_REQUEST,
     &CLUSTER_TRUST_BUNDLE,
+    &POD_CERTIFICATE_REQUEST,
     &CLUSTER_TRUST_BUNDLE_V1ALPHA1,
     &FLOW_SCHEMA,
     &PRIORITY_LEVEL_CONFIGURATION,

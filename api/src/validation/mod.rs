@@ -25,6 +25,7 @@ pub mod metadata;
 pub mod network;
 pub mod node;
 pub mod pod;
+pub mod pod_certificate;
 pub mod pod_claims;
 pub mod pod_parts;
 pub mod pod_rules;

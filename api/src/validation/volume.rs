@@ -92,6 +92,9 @@ fn projection(source: &VolumeProjection, path: &FieldPath, errors: &mut FieldErr
     if let Some(bundle) = &source.cluster_trust_bundle {
         trust_bundle(bundle, &path.child("clusterTrustBundle"), errors);
     }
+    if let Some(certificate) = &source.pod_certificate {
+        super::pod_certificate::projection(certificate, &path.child("podCertificate"), errors);
+    }
 }
 
 /// One bundle by its name, or those of a signer by their labels.

@@ -136,6 +136,14 @@ const BAD: &[(&str, &str)] = &[
     ("clustertrustbundle", "{metadata: {name: 'a:b:c'}, spec: {signerName: example.com/web, trustBundle: x}}"),
     ("clustertrustbundle", "{metadata: {name: 'a:b:c'}, spec: {trustBundle: ''}}"),
     (
+        "podcertificaterequest",
+        "{metadata: {name: a}, spec: {signerName: kubernetes.io/web, maxExpirationSeconds: 90000, podName: A, pkixPublicKey: AAAA, unverifiedUserAnnotations: {a: b}}}",
+    ),
+    (
+        "po",
+        "{metadata: {name: a}, spec: {containers: [{name: c, image: i}], volumes: [{name: v, projected: {sources: [{podCertificate: {signerName: a, keyType: RSA2048, maxExpirationSeconds: 60}}, {podCertificate: {signerName: a.b/c, keyType: ED25519, keyPath: /k, certificateChainPath: /k}}]}}]}}",
+    ),
+    (
         "po",
         "{metadata: {name: a}, spec: {containers: [{name: c, image: i}], volumes: [{name: v, projected: {sources: [{clusterTrustBundle: {name: a, signerName: b.c/d, path: a}}, {clusterTrustBundle: {path: ''}}, {clusterTrustBundle: {name: 'A:b', labelSelector: {matchLabels: {a: b}}, path: ../x}}, {clusterTrustBundle: {signerName: me, path: a}}]}}]}}",
     ),

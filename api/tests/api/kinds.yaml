@@ -146,6 +146,20 @@ spec:
     kwc3Ac6K3FV9B8vRiwIhANbUpOx26UVU/CoPpHUR5EWdrshebDkaHauDV9yWLoqu
     -----END CERTIFICATE-----
 ---
+apiVersion: certificates.k8s.io/v1beta1
+kind: PodCertificateRequest
+metadata: {name: web-1, namespace: default}
+spec:
+  signerName: shop.example/internal
+  podName: web
+  podUID: uid-of-web
+  serviceAccountName: default
+  serviceAccountUID: uid-of-default
+  nodeName: n1
+  nodeUID: uid-of-n1
+  pkixPublicKey: MCowBQYDK2VwAyEAgA6AyhV9IzwOiPBQ9Ar+hksIlqVepGHU/DPbCwfH9sg=
+  proofOfPossession: cyBftC9qjnQj4FPyoTJv9BqX1sY4kTZofiStb5u6XaE2C+90bmxd1TQarWOYtPZ+OBuf9B5HKVbh8Zd8+ROiBQ==
+---
 apiVersion: certificates.k8s.io/v1alpha1
 kind: ClusterTrustBundle
 metadata: {name: suppliers}

@@ -6,8 +6,7 @@ use super::root::Root;
 use super::service::Role;
 use super::settings::Settings;
 
-const SELINUX: &str =
-    "SELinux is on here. It does not confine pods: containers get no labels, and pods that ask for some do not start.";
+const SELINUX: &str = "SELinux is on here. It confines only pods with seLinuxOptions, which need its policy for containers (container-selinux).";
 
 /// Where pods have their addresses unless the masters are told otherwise.
 const PODS: &str = "10.42.0.0/16";

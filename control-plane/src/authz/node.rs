@@ -3,7 +3,7 @@
 //! the volumes of those claims included. A pod bound to the node is the only key to a Secret. Besides, it says which storage drivers
 //! and which devices its node has and how large the file systems of those claims are, sees what is attached to it, lets go of volumes
 //! that it kept, and asks for certificates; admission sees to it that it does no more to claims and volumes, and that certificates are
-//! in its own name.
+//! for itself or for its pods.
 
 use super::Attributes;
 
@@ -26,6 +26,11 @@ pub trait NodePods {
     fn attached_to(&self, attachment: &str) -> Option<String>;
     /// The node whose devices a ResourceSlice lists.
     fn listed_on(&self, slice: &str) -> Option<String>;
+    /// The node that has made a PodCertificateRequest.
+    fn asked_by(&self, namespace: &str, request: &str) -> Option<String> {
+        let _ = (namespace, request);
+        None
+    }
 }
 
 /// Whether the agent of `node` may.
@@ -62,6 +67,11 @@ pub fn allows(node: &str, attributes: &Attributes<'_>, pods: &dyn NodePods) -> b
         }
         (DEVICES, "resourceslices", "", "list" | "watch" | "deletecollection") => a.on_node == Some(node),
         ("certificates.k8s.io", "certificatesigningrequests", "", "create" | "get" | "list" | "watch") => true,
+        ("certificates.k8s.io", "podcertificaterequests", "", "create") => true,
+        ("certificates.k8s.io", "podcertificaterequests", "", "get") => {
+            a.namespace.zip(a.name).and_then(|(namespace, name)| pods.asked_by(namespace, name)).as_deref()
+                == Some(node)
+        }
         ("" | "events.k8s.io", "events", "", "create" | "patch") => true,
         _ => false,
     }

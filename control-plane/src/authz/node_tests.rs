@@ -38,6 +38,10 @@ impl NodePods for Pods {
     fn listed_on(&self, slice: &str) -> Option<String> {
         slice.strip_prefix("of-").map(str::to_owned)
     }
+
+    fn asked_by(&self, _: &str, request: &str) -> Option<String> {
+        request.strip_prefix("by-").map(str::to_owned)
+    }
 }
 
 fn pods() -> Pods {
@@ -213,6 +217,15 @@ fn requests_for_certificates() {
     check("update certificates.k8s.io/certificatesigningrequests/approval - csr-1", false);
     check("create certificates.k8s.io/certificatesigningrequests/nodeclient", false);
     check("approve certificates.k8s.io/signers - kubernetes.io/kubelet-serving", false);
+}
+
+#[test]
+fn certificates_of_its_pods() {
+    check("create certificates.k8s.io/podcertificaterequests shop", true);
+    check("get certificates.k8s.io/podcertificaterequests shop by-n1", true);
+    check("get certificates.k8s.io/podcertificaterequests shop by-n2", false);
+    check("list certificates.k8s.io/podcertificaterequests shop", false);
+    check("update certificates.k8s.io/podcertificaterequests/status shop by-n1", false);
 }
 
 #[test]

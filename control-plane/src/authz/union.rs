@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::rbac::v1::PolicyRule;
-use xebec_api::kinds::{PERSISTENT_VOLUME, POD, RESOURCE_SLICE, VOLUME_ATTACHMENT};
+use xebec_api::kinds::{PERSISTENT_VOLUME, POD, POD_CERTIFICATE_REQUEST, RESOURCE_SLICE, VOLUME_ATTACHMENT};
 use xebec_api::value::text;
 use xebec_proto::join::MASTERS_GROUP;
 
@@ -104,6 +104,11 @@ impl NodePods for CachedPods {
     fn listed_on(&self, slice: &str) -> Option<String> {
         let slice = self.cache.get(&RESOURCE_SLICE, None, slice)?.object.to_value();
         text(&slice, "/spec/nodeName").map(str::to_owned)
+    }
+
+    fn asked_by(&self, namespace: &str, request: &str) -> Option<String> {
+        let request = self.cache.get(&POD_CERTIFICATE_REQUEST, Some(namespace), request)?.object.to_value();
+        text(&request, "/spec/nodeName").map(str::to_owned)
     }
 }
 

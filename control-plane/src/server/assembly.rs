@@ -41,7 +41,7 @@ use super::view::View;
 use super::{network_settings, networks};
 use crate::acme;
 use crate::admission::webhooks::{WebhookMetrics, WebhookParts, Webhooks};
-use crate::admission::{self, Admission, CertificateSigners, TrustBundleSigners};
+use crate::admission::{self, Admission, CertificateSigners, PodCertificates, TrustBundleSigners};
 use crate::admission::{NoEscalation, NodeRestriction};
 use crate::aggregation::{self, Aggregator, Follow};
 use crate::audit::Auditor;
@@ -258,10 +258,11 @@ impl Assembly<'_> {
         (webhooks, conversions): (Webhooks, Arc<Conversions>),
     ) -> Registry {
         let mut admission = admission::plugins(self.cache, self.config.unreachable_toleration);
-        let own: [Arc<dyn Admission>; 4] = [
+        let own: [Arc<dyn Admission>; 5] = [
             Arc::new(NodeRestriction::new(self.cache.clone())),
             Arc::new(CertificateSigners::new(authorizer.clone())),
             Arc::new(TrustBundleSigners::new(authorizer.clone())),
+            Arc::new(PodCertificates::new(self.cache.clone(), authorizer.clone())),
             Arc::new(NoEscalation::new(rbac.clone(), authorizer.clone())),
         ];
         admission.extend(own);

@@ -39,6 +39,7 @@ mod names;
 mod nobody_notices;
 mod one_machine;
 mod own_plugins;
+mod pod_signed;
 mod pods_replaced;
 mod policies_hold;
 mod policy_matrix;
@@ -109,6 +110,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "a_pod_that_matters_more_gets_the_room_of_another", play: room_made::play },
     Scenario { name: "the_last_pod_of_a_service_answers_while_it_ends", play: last_pod::play },
     Scenario { name: "files_follow_a_config_map_within_a_second", play: lamp_follows::play },
+    Scenario { name: "a_pod_gets_a_certificate_from_its_signer", play: pod_signed::play },
     Scenario { name: "logs_are_followed_through_a_rollout", play: logs_followed::play },
     Scenario { name: "a_pod_from_a_file_is_shown_and_runs_on", play: static_pod::play },
     Scenario { name: "services_get_addresses_of_a_range_that_is_added", play: more_addresses::play },

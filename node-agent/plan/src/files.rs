@@ -15,7 +15,7 @@ use crate::tokens::TokenKey;
 /// Mode of files that name none.
 const DEFAULT_MODE: u32 = 0o644;
 const READ_BY_GROUP: u32 = 0o440;
-/// Mode of tokens and of certificates of authorities, if the node knows whose they are.
+/// Mode of tokens, keys and certificates, if the node knows whose they are.
 const PRIVATE: u32 = 0o600;
 
 /// A file of a volume.
@@ -64,6 +64,9 @@ pub enum FilesError {
     /// No master has given a token yet.
     #[error("the service account's token has not come yet")]
     NoToken,
+    /// This signer has not issued the pod's certificate.
+    #[error("signer \"{0}\" has not issued the pod's certificate yet")]
+    NoCertificate(String),
     /// There is no such ClusterTrustBundle.
     #[error("clustertrustbundle \"{0}\" not found")]
     NoTrustBundle(String),
@@ -86,7 +89,9 @@ pub fn is_rendered(volume: &Volume) -> bool {
 /// Whether a volume may hold secrets, and so must not reach a disk.
 pub fn is_secret(volume: &Volume) -> bool {
     let projected = volume.projected.iter().flat_map(|projected| projected.sources.iter().flatten());
-    let secret = |source: &VolumeProjection| source.secret.is_some() || source.service_account_token.is_some();
+    let secret = |source: &VolumeProjection| {
+        source.secret.is_some() || source.service_account_token.is_some() || source.pod_certificate.is_some()
+    };
     volume.secret.is_some() || projected.into_iter().any(secret)
 }
 
@@ -170,10 +175,11 @@ fn projection(
         let file = VolumeFile::private(bundle, mode, around.pod.spec.as_ref());
         return Ok(Files::from([(within(&source.path)?, file)]));
     }
-    Err(FilesError::Unsupported(match part {
-        VolumeProjection { pod_certificate: Some(_), .. } => "podCertificate",
-        _ => "projected",
-    }))
+    let source = part.pod_certificate.as_ref().ok_or(FilesError::Unsupported("projected"))?;
+    let issued = references.certificates().get(source);
+    let files = issued.ok_or_else(|| FilesError::NoCertificate(source.signer_name.clone()))?.files(source);
+    let file = |content: String| VolumeFile::private(content.into_bytes(), mode, around.pod.spec.as_ref());
+    files.map(|(path, content)| Ok((within(path)?, file(content)))).collect()
 }
 
 struct Pick<'a> {

@@ -6,6 +6,7 @@
 pub mod addresses;
 pub mod admission;
 pub mod announce;
+pub mod certificates;
 pub mod cni;
 pub mod cpus;
 pub mod csi;
@@ -49,6 +50,7 @@ pub mod routes;
 pub mod runtimes;
 pub mod seccomp;
 pub mod security;
+pub mod selinux;
 pub mod service_env;
 pub mod shutdown;
 pub mod static_pods;

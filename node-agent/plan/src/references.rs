@@ -1,5 +1,5 @@
 //! The ConfigMaps and Secrets that a pod names, and their contents as the masters sent them; the ClusterTrustBundles that it shows; the
-//! volumes of its claims; the tokens of its account; the devices that it claims; and the handler of its RuntimeClass.
+//! volumes of its claims; its tokens and certificates; the devices that it claims; and the handler of its RuntimeClass.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +8,7 @@ use xebec_api::pod::{Reference, Referent, references};
 use xebec_api::storage::own_drivers;
 use xebec_api::trust_bundle::means;
 
+use crate::certificates::Certificates;
 use crate::device_claims::DeviceClaim;
 use crate::tokens::Tokens;
 use crate::trust_bundles::TrustBundles;
@@ -43,6 +44,7 @@ pub struct References {
     claimed: BTreeMap<String, ClaimedVolume>,
     device_claims: BTreeMap<String, DeviceClaim>,
     tokens: Tokens,
+    certificates: Certificates,
     trust_bundles: TrustBundles,
     handler: Option<String>,
     /// The masters have found that the pod's node selector or affinity does not mean this node.
@@ -74,6 +76,17 @@ impl References {
     #[must_use]
     pub fn with_tokens(&self, tokens: Tokens) -> References {
         References { tokens, ..self.clone() }
+    }
+
+    /// The same contents, with these certificates.
+    #[must_use]
+    pub fn with_certificates(&self, certificates: Certificates) -> References {
+        References { certificates, ..self.clone() }
+    }
+
+    /// The pod's certificates.
+    pub fn certificates(&self) -> &Certificates {
+        &self.certificates
     }
 
     /// Sets the volume of a claim. One that the node serves itself becomes that of a storage driver.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use xebec_api::pod::containers;
 
 use crate::seccomp;
+use crate::selinux::Labels;
 
 /// What a container gets without asking.
 const DEFAULT_CAPABILITIES: [&str; 14] = [
@@ -123,6 +124,8 @@ pub struct Security {
     pub seccomp: seccomp::Profile,
     /// Its AppArmor profile.
     pub apparmor: AppArmor,
+    /// Its labels of SELinux, which only the node can tell.
+    pub selinux: Option<Labels>,
 }
 
 /// Combines the container's security context with its pod's.
@@ -146,6 +149,7 @@ pub fn security(spec: &PodSpec, container: &Container) -> Security {
         unmasked: privileged || own.proc_mount.as_deref() == Some("Unmasked"),
         seccomp: seccomp::profile(spec, container),
         apparmor: apparmor(own.app_armor_profile.or(pod.app_armor_profile), privileged),
+        selinux: None,
     }
 }
 

@@ -3,7 +3,10 @@
 //! A pod that asks for it does not start, and its status names the field: one that ran without what it asked for would be less safe, or
 //! do something else, than its author believes.
 
-use k8s_openapi::api::core::v1::{AppArmorProfile, Container, PodSpec, SELinuxOptions};
+use k8s_openapi::api::core::v1::{AppArmorProfile, Container, PodSpec};
+
+use crate::image::mounted_images;
+use crate::selinux;
 
 /// What the kernel can confine processes by.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +27,6 @@ pub fn of_pod(spec: &PodSpec, kernel: Modules) -> Option<String> {
         ("hostUsers", spec.host_users == Some(false) && !kernel.user_namespaces),
         ("os", os.is_some_and(|os| os != "linux")),
         ("securityContext.appArmorProfile", !kernel.apparmor && confines(context.app_armor_profile.as_ref())),
-        ("securityContext.seLinuxOptions", kernel.selinux && labels(context.se_linux_options.as_ref())),
     ];
     fields.into_iter().find(|(_, asked)| *asked).map(|(field, _)| field.to_owned())
 }
@@ -32,16 +34,19 @@ pub fn of_pod(spec: &PodSpec, kernel: Modules) -> Option<String> {
 /// The field by which a container asks for what it would not get.
 pub fn of_container(container: &Container, kernel: Modules) -> Option<String> {
     let context = container.security_context.clone().unwrap_or_default();
-    let fields = [
-        ("securityContext.appArmorProfile", !kernel.apparmor && confines(context.app_armor_profile.as_ref())),
-        ("securityContext.seLinuxOptions", kernel.selinux && labels(context.se_linux_options.as_ref())),
-    ];
-    fields.into_iter().find(|(_, asked)| *asked).map(|(field, _)| format!("containers[{}].{field}", container.name))
+    let lacks_profile = !kernel.apparmor && confines(context.app_armor_profile.as_ref());
+    lacks_profile.then(|| format!("containers[{}].securityContext.appArmorProfile", container.name))
 }
 
-/// Many charts name the field and nothing in it.
-fn labels(options: Option<&SELinuxOptions>) -> bool {
-    options.is_some_and(|options| *options != SELinuxOptions::default())
+/// The same for labels of SELinux, beside what cannot be mounted with them.
+pub fn of_labels(spec: &PodSpec, container: &Container, has_sandbox: bool, kernel: Modules) -> Option<String> {
+    selinux::asked(spec, container).filter(|_| kernel.selinux)?;
+    let others = [
+        ("hostUsers: false", spec.host_users == Some(false)),
+        ("a runtime that has a sandbox", has_sandbox),
+        ("an image volume", mounted_images(spec, container).next().is_some()),
+    ];
+    others.into_iter().find(|(_, has)| *has).map(|(other, _)| format!("securityContext.seLinuxOptions and {other}"))
 }
 
 /// `RuntimeDefault` stands for what there is on the node, be it nothing.
@@ -79,6 +84,20 @@ mod tests {
     }
 
     #[test]
+    fn labels_are_refused_where_mounts_cannot_have_them() {
+        let refused = |options: serde_json::Value, selinux: bool| {
+            let spec = json!({"hostUsers": false, "securityContext": {"seLinuxOptions": options}, "containers": []});
+            let kernel = Modules { selinux, ..Modules::default() };
+            of_labels(&serde_json::from_value(spec).unwrap(), &Container::default(), false, kernel)
+        };
+        assert_eq!(
+            refused(json!({"level": "s0"}), true).unwrap(),
+            "securityContext.seLinuxOptions and hostUsers: false"
+        );
+        assert_eq!([refused(json!({}), true), refused(json!({"level": "s0"}), false)], [None, None]);
+    }
+
+    #[test]
     fn what_asks_for_nothing_else_than_it_gets_is_served() {
         let labels = json!({"seLinuxOptions": {"level": "s0"}, "appArmorProfile": {"type": "RuntimeDefault"}});
         let spec = json!({"os": {"name": "linux"}, "securityContext": labels});
@@ -87,10 +106,6 @@ mod tests {
         let own_users = serde_json::from_value(json!({"hostUsers": false, "containers": []})).unwrap();
         assert_eq!(of_pod(&own_users, Modules { user_namespaces: true, ..Modules::default() }), None);
         let with_modules = Modules { selinux: true, apparmor: true, ..Modules::default() };
-        let labelled = serde_json::from_value(json!({"name": "c", "securityContext": labels})).unwrap();
-        assert!(of_container(&labelled, with_modules).is_some());
-        let empty = serde_json::from_value(json!({"name": "c", "securityContext": {"seLinuxOptions": {}}})).unwrap();
-        assert_eq!(of_container(&empty, with_modules), None);
         let profile = json!({"appArmorProfile": {"type": "Localhost", "localhostProfile": "web"}});
         let confined = serde_json::from_value(json!({"name": "c", "securityContext": profile})).unwrap();
         assert_eq!(of_container(&confined, with_modules), None);

@@ -27,6 +27,7 @@ use super::options::{layers, oci, shim};
 use super::own_root::{self, OwnRoot};
 use super::runtime::{ContainerInfo, ContainerSpec, Created, DiskUse, RuntimeError, TaskState};
 use super::seccomp::seccomp;
+use super::selinux;
 use super::spec::{Bounds, oci_spec};
 use super::users;
 
@@ -39,7 +40,7 @@ const COUNT: Duration = Duration::from_secs(60);
 
 impl Containerd {
     pub(super) async fn create_container(&self, spec: &ContainerSpec) -> Result<Created, RuntimeError> {
-        let mounts = self.prepare_snapshot(spec).await?;
+        let mut mounts = self.prepare_snapshot(spec).await?;
         let layers = layers(&mounts);
         let user = users::resolve(&spec.user, &layers)?;
         if spec.namespaces.users.is_some() {
@@ -52,6 +53,9 @@ impl Containerd {
         }
         if let Some(profile) = self.apparmor.of(spec).await? {
             oci["process"]["apparmorProfile"] = json!(profile);
+        }
+        if let Some(labels) = &spec.security.selinux {
+            selinux::label(&mut oci, &mut mounts, labels).await?;
         }
         hardware::add(&mut oci, &spec.hardware, &hardware::CDI.map(Path::new))?;
         let own_root =

@@ -22,6 +22,7 @@ mod overlay;
 mod own_root;
 mod runtime;
 mod seccomp;
+mod selinux;
 mod spec;
 mod supervisor;
 mod tasks;

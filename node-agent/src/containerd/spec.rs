@@ -57,7 +57,7 @@ pub(super) fn oci_spec(spec: &ContainerSpec, user: &User, volumes: &[Value], bou
         "ociVersion": "1.0.2",
         "process": process(spec, user, bounds),
         "root": { "path": "rootfs", "readonly": spec.security.read_only_root },
-        "mounts": mounts(spec, volumes, bounds),
+        "mounts": mounts(spec, volumes),
         "annotations": annotations(spec),
         "linux": linux(spec, bounds),
     });
@@ -105,9 +105,8 @@ fn process(spec: &ContainerSpec, user: &User, bounds: &Bounds) -> Value {
     })
 }
 
-fn mounts(spec: &ContainerSpec, volumes: &[Value], bounds: &Bounds) -> Vec<Value> {
+fn mounts(spec: &ContainerSpec, volumes: &[Value]) -> Vec<Value> {
     let sys = if spec.security.privileged { "rw" } else { "ro" };
-    let cgroup = if bounds.unified_cgroups { "cgroup2" } else { "cgroup" };
     let standard = [
         ("/proc", "proc", "proc", vec!["nosuid", "noexec", "nodev"]),
         ("/dev", "tmpfs", "tmpfs", vec!["nosuid", "strictatime", "mode=755", "size=65536k"]),
@@ -120,7 +119,8 @@ fn mounts(spec: &ContainerSpec, volumes: &[Value], bounds: &Bounds) -> Vec<Value
         ("/dev/mqueue", "mqueue", "mqueue", vec!["nosuid", "noexec", "nodev"]),
         ("/dev/shm", "tmpfs", "shm", vec!["nosuid", "noexec", "nodev", "mode=1777", "size=65536k"]),
         ("/sys", "sysfs", "sysfs", vec!["nosuid", "noexec", "nodev", sys]),
-        ("/sys/fs/cgroup", cgroup, "cgroup", vec!["nosuid", "noexec", "nodev", "relatime", sys]),
+        // Runtimes take this for either version. runc would give a `cgroup2` the label of SELinux, which the kernel refuses.
+        ("/sys/fs/cgroup", "cgroup", "cgroup", vec!["nosuid", "noexec", "nodev", "relatime", sys]),
     ];
     // A volume may stand in for a standard mount, such as one for /dev/shm.
     let replaced = |destination: &str| spec.mounts.iter().any(|mount| mount.is_at(destination));

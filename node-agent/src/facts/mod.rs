@@ -19,7 +19,9 @@ pub use images::{node_images, shared_images};
 pub use node_object::{allocatable, node_object, usable};
 pub use runtime::RuntimeHealth;
 pub use system::node_size;
-pub(crate) use system::{boot_id, has_user_namespaces, kernel, memory_room, process_room, rooms_of_disk, swap_room};
+pub(crate) use system::{
+    boot_id, has_selinux, has_user_namespaces, kernel, memory_room, process_room, rooms_of_disk, swap_room,
+};
 pub(crate) use topology::{SYSTEM, numa_nodes, topology};
 pub use usage::UsageMeter;
 pub use volumes::VolumeMeter;

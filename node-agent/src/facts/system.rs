@@ -41,6 +41,11 @@ pub(crate) fn has_user_namespaces() -> bool {
     kernel() >= Kernel::OWN_USERS && most.is_ok_and(|most| most > 0)
 }
 
+/// Whether the kernel has SELinux and a policy for it, enforced or not.
+pub(crate) fn has_selinux() -> bool {
+    Path::new("/sys/fs/selinux/class/process").exists()
+}
+
 /// Another one each time the machine is started.
 pub(crate) fn boot_id() -> String {
     line("/proc/sys/kernel/random/boot_id")

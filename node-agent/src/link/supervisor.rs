@@ -16,9 +16,9 @@ use xebec_proto::v1::Hello;
 use super::anonymous::AnonymousDialer;
 use super::finder::MasterFinder;
 use super::membership::Membership;
+use super::objects::{ObjectClient, Objects};
 use super::renewal::Renewal;
 use super::session::{self, SessionEvent};
-use super::token_client::TokenClient;
 use super::{Cluster, ImageFinder, NetworkUpdate, TokenIssuer, Uplink, Work};
 
 /// Work that waits; the master waits with what follows.
@@ -39,6 +39,8 @@ pub struct Link {
     pub network: mpsc::Receiver<NetworkUpdate>,
     /// Who gives tokens to pods.
     pub tokens: Arc<dyn TokenIssuer>,
+    /// What else the node asks of the API.
+    pub objects: Arc<dyn Objects>,
     /// By which requests of others reach the masters.
     pub anonymous: AnonymousDialer,
     /// Who knows which nodes have an image.
@@ -72,7 +74,8 @@ impl Link {
         let heard = Arc::default();
         let connected = watch::Sender::default();
         let finder = Arc::new(MasterFinder::new(connected.subscribe()));
-        let tokens = Arc::new(TokenClient::new(connected.subscribe()));
+        let objects = Arc::new(ObjectClient(connected.subscribe()));
+        let tokens = objects.clone();
         let context = session::Context {
             tls: tls.clone(),
             renew,
@@ -88,7 +91,7 @@ impl Link {
         let cluster = membership.cluster.clone();
         let supervisor = tokio::spawn(Supervisor::new(membership, context, masters).run());
         let guard = LinkGuard { tasks: [supervisor, renewal] };
-        Link { cluster, uplink, work: works, network: networks, tokens, anonymous, finder, tls, guard }
+        Link { cluster, uplink, work: works, network: networks, tokens, objects, anonymous, finder, tls, guard }
     }
 }
 

@@ -6,16 +6,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use tokio::sync::watch;
-use tonic::transport::Channel;
-use xebec_proto::dial::DialError;
-use xebec_proto::v1::objects_client::ObjectsClient;
 use xebec_proto::v1::{CreateRequest, Target};
 
-use super::dialer::{Connected, Master};
-
-/// Waiting for a session takes no longer than this, nor does asking a master; then the next one is tried.
-const PATIENCE: Duration = Duration::from_secs(3);
+use super::objects::{Call, CallError, ObjectClient};
 
 /// A token that a pod needs.
 #[derive(Clone, Copy, Debug)]
@@ -44,24 +37,7 @@ pub struct GrantedToken {
 }
 
 /// Why there is no token.
-#[derive(Debug, thiserror::Error)]
-pub enum TokenError {
-    /// No connection.
-    #[error(transparent)]
-    Dial(#[from] DialError),
-    /// No answer in time.
-    #[error("no master answered in time")]
-    Silent,
-    /// A master said no.
-    #[error("{}", .0.message())]
-    Refused(Box<tonic::Status>),
-    /// A master said yes, and sent no token.
-    #[error("the answer holds no token")]
-    Answer,
-    /// There is nobody to ask.
-    #[error("there is no session with a master")]
-    NoMaster,
-}
+pub type TokenError = CallError;
 
 /// Gives tokens to pods.
 #[async_trait]
@@ -70,63 +46,11 @@ pub trait TokenIssuer: Send + Sync {
     async fn token(&self, asked: &TokenAsked<'_>) -> Result<GrantedToken, TokenError>;
 }
 
-/// The masters, asked one after the other over the connections of the sessions with them.
-pub(super) struct TokenClient {
-    masters: watch::Receiver<Connected>,
-}
-
-impl TokenClient {
-    pub(super) fn new(masters: watch::Receiver<Connected>) -> TokenClient {
-        TokenClient { masters }
-    }
-}
-
 #[async_trait]
-impl TokenIssuer for TokenClient {
+impl TokenIssuer for ObjectClient {
     async fn token(&self, asked: &TokenAsked<'_>) -> Result<GrantedToken, TokenError> {
-        let mut refusal = TokenError::NoMaster;
-        let masters = tokio::time::timeout(PATIENCE, Connected::wait(&self.masters)).await.unwrap_or_default();
-        for master in masters {
-            match ask(&master, asked).await {
-                Err(error) if error.is_no_answer() => refusal = error,
-                decided => return decided,
-            }
-        }
-        Err(refusal)
+        granted(&self.call(&Call::Create(request(asked))).await?).ok_or(TokenError::Answer)
     }
-}
-
-impl TokenError {
-    /// Whether another master may answer. One that has not heard of the pod yet permits nothing for it.
-    fn is_no_answer(&self) -> bool {
-        use tonic::Code::{Cancelled, DeadlineExceeded, PermissionDenied, Unauthenticated, Unavailable, Unknown};
-        match self {
-            Self::Refused(status) => matches!(
-                status.code(),
-                Unavailable | DeadlineExceeded | Cancelled | Unknown | Unauthenticated | PermissionDenied
-            ),
-            Self::Dial(_) | Self::Silent => true,
-            Self::Answer | Self::NoMaster => false,
-        }
-    }
-}
-
-async fn ask(master: &Master, asked: &TokenAsked<'_>) -> Result<GrantedToken, TokenError> {
-    match ask_over(master.channel.clone(), asked).await {
-        Err(TokenError::Refused(status)) if status.code() == tonic::Code::Unauthenticated => {
-            ask_over(master.dial().await?, asked).await
-        }
-        answer => answer,
-    }
-}
-
-async fn ask_over(channel: Channel, asked: &TokenAsked<'_>) -> Result<GrantedToken, TokenError> {
-    let mut client = ObjectsClient::new(channel);
-    let answer = tokio::time::timeout(PATIENCE, client.create(request(asked))).await;
-    let answer = answer.map_err(|_| TokenError::Silent)?;
-    let object = answer.map_err(|status| TokenError::Refused(Box::new(status)))?.into_inner();
-    let answer: Value = serde_json::from_slice(&object.json).map_err(|_| TokenError::Answer)?;
-    granted(&answer).ok_or(TokenError::Answer)
 }
 
 fn request(asked: &TokenAsked<'_>) -> CreateRequest {
@@ -155,6 +79,9 @@ fn granted(answer: &Value) -> Option<GrantedToken> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::watch;
+
+    use super::super::dialer::Connected;
     use super::super::double;
     use super::*;
 
@@ -173,7 +100,7 @@ mod tests {
     #[tokio::test]
     async fn the_next_master_is_asked_over_its_session_if_one_does_not_answer() {
         let (connected, masters) = watch::channel(Connected::default());
-        let client = TokenClient::new(masters);
+        let client = ObjectClient(masters);
         let refusal = async || match client.token(&ASKED).await {
             Err(TokenError::Refused(status)) => status.code(),
             _ => panic!("neither master gives tokens"),

@@ -24,6 +24,7 @@ use xebec_proto::causes::chain;
 use super::mounting::{Mounting, Progress};
 use super::probe_counts::ProbeCounts;
 use super::state::SavedPod;
+use crate::certificates::PodCertificates;
 use crate::node::{Node, now};
 use crate::plugins::Changes;
 use crate::steps::volumes::Answer;
@@ -62,6 +63,7 @@ pub(super) struct Worker {
     tokens: Tokens,
     /// One round of asking for tokens at a time. Masters may be long in answering; nothing else of the pod waits for them.
     asking: JoinSet<Vec<Answer>>,
+    certificates: PodCertificates,
     mounting: Mounting,
     /// Drivers of devices that pods claim.
     device_drivers: Changes,
@@ -103,6 +105,7 @@ impl Worker {
             rendered,
             tokens: Tokens::default(),
             asking: JoinSet::new(),
+            certificates: PodCertificates::new(),
             mounting,
             device_drivers,
             release: (0, Moment::default()),
@@ -148,6 +151,7 @@ impl Worker {
             if self.observed.volumes == Preparation::Ready && !desired.is_leaving() {
                 self.mounting.renew(&self.context(&desired), &self.tokens);
             }
+            self.renew_certificates(&desired);
             let renewal = self.renew_tokens(&desired).map_or(LOOK, |wake| wake.since(now).max(PAUSE));
             let wait = plan.wake.map_or(LOOK, |wake| wake.since(now)).min(if self.paused { PAUSE } else { LOOK });
             let wait = wait.min(renewal);
@@ -170,9 +174,12 @@ impl Worker {
         }
     }
 
-    /// The pod as steps see it: with what it was granted, not with what it asks for.
+    /// The pod as steps see it: with what it was granted, not with what it asks for, and with its certificates.
     fn context(&self, desired: &Arc<Desired>) -> PodContext {
-        let desired = self.observed.allocation.applied_to(desired).map_or_else(|| desired.clone(), Arc::new);
+        let mut desired = self.observed.allocation.applied_to(desired).map_or_else(|| desired.clone(), Arc::new);
+        if let Some(certificates) = self.certificates.held() {
+            Arc::make_mut(&mut desired).references = desired.references.with_certificates(certificates);
+        }
         PodContext { node: self.node.clone(), desired, addresses: self.observed.addresses() }
     }
 
@@ -263,6 +270,10 @@ impl Worker {
                 self.take_tokens(&desired, answered).await;
                 return Next::GoOn;
             }
+            () = self.certificates.changed() => {
+                self.refresh_volumes(&desired).await;
+                Event::RetryNow
+            }
             answer = self.mounting.answer(lacks_volumes) => {
                 let pod = self.context(&desired);
                 match self.mounting.take(&pod, answer, now()) {
@@ -290,6 +301,28 @@ impl Worker {
         self.tokens.wake(desired.spec())
     }
 
+    /// The same for certificates, which have tasks of their own.
+    fn renew_certificates(&mut self, desired: &Arc<Desired>) {
+        if desired.is_leaving() || is_over(&desired.pod) {
+            self.certificates.stop();
+        } else if self.observed.volumes == Preparation::Ready {
+            self.certificates.keep(&self.context(desired));
+        }
+    }
+
+    /// Whether certificates are about to come. They are asked for if they have not been.
+    fn expects_certificates(&mut self, pod: &PodContext) -> bool {
+        self.certificates.keep(pod);
+        self.certificates.are_expected(pod.desired.spec())
+    }
+
+    /// Has volumes show what is true now, if containers may read them.
+    async fn refresh_volumes(&self, desired: &Arc<Desired>) {
+        if self.observed.volumes == Preparation::Ready && !desired.is_leaving() {
+            steps::volumes::refresh(&self.context(desired), &self.tokens).await;
+        }
+    }
+
     /// Whether storage drivers have done their part of the pod's volumes. If not, they are asked.
     fn are_mounted(&mut self, pod: &PodContext) -> bool {
         let progress = self.mounting.begin(pod, &self.tokens);
@@ -312,9 +345,8 @@ impl Worker {
     async fn take_tokens(&mut self, desired: &Arc<Desired>, answered: Result<Vec<Answer>, JoinError>) {
         let answers = answered.expect("asking does not panic, and ends with its worker");
         let pod = self.context(desired);
-        let news = steps::volumes::take_tokens(&pod, &mut self.tokens, answers);
-        if news && self.observed.volumes == Preparation::Ready && !desired.is_leaving() {
-            steps::volumes::refresh(&pod, &self.tokens).await;
+        if steps::volumes::take_tokens(&pod, &mut self.tokens, answers) {
+            self.refresh_volumes(desired).await;
         }
     }
 
@@ -324,9 +356,7 @@ impl Worker {
         if is_news(&self.rendered, desired) {
             self.tokens.retry_now();
             self.mounting.retry_now();
-            if self.observed.volumes == Preparation::Ready && !desired.is_leaving() {
-                steps::volumes::refresh(&self.context(desired), &self.tokens).await;
-            }
+            self.refresh_volumes(desired).await;
             self.rendered = desired.clone();
             self.record(desired, Event::RetryNow);
         }

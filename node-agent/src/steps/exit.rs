@@ -33,7 +33,8 @@ pub async fn watch(pod: PodContext, container: String, attempt: u32, running: Ru
             message: message(&pod, &container, attempt, end.code),
             id,
             code: end.code,
-            started_at,
+            // The start is noted when the runtime has answered, and a short program has ended by then.
+            started_at: started_at.min(Moment::from(end.at)),
             finished_at: Moment::from(end.at),
         },
         None => lost(id, started_at),

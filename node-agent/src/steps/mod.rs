@@ -11,6 +11,7 @@ pub mod probe;
 pub mod release;
 pub mod resize;
 pub mod sandbox;
+mod selinux;
 pub mod start;
 pub mod stop;
 pub mod volumes;

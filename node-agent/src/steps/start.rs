@@ -24,6 +24,7 @@ use xebec_proto::causes::chain;
 use xebec_proto::token::hex;
 
 use super::image::{self, ImageFailure};
+use super::selinux::{self, SelinuxError};
 use super::{PodContext, image_volumes, nfs, sandbox};
 use crate::containerd::{
     ContainerSpec, Created, Image, Mount, NamespacePaths, Owner, RuntimeError, UserWish, make_fifo,
@@ -69,6 +70,8 @@ pub(super) enum Failure {
     DeviceClaims(#[from] DeviceClaimError),
     #[error(transparent)]
     Cpus(#[from] CpuShortage),
+    #[error(transparent)]
+    Selinux(#[from] SelinuxError),
     #[error("cannot write {path}")]
     File {
         path: PathBuf,
@@ -90,6 +93,7 @@ impl Failure {
             | Failure::Devices(_)
             | Failure::DeviceClaims(_)
             | Failure::Cpus(_)
+            | Failure::Selinux(_)
             | Failure::Runtime(RuntimeError::Invalid(_)) => "CreateContainerConfigError",
             Failure::NoCommand(_) | Failure::File { .. } | Failure::ImageVolume { .. } | Failure::Runtime(_) => {
                 "CreateContainerError"
@@ -194,7 +198,9 @@ async fn try_start(
     context: InstanceContext,
     record: &ContainerRecord,
 ) -> Result<Attempt, Failure> {
-    if let Some(field) = unserved::of_container(container, pod.node.security_modules()) {
+    let kernel = pod.node.security_modules();
+    let of_labels = || unserved::of_labels(pod.desired.spec(), container, context.runner.has_sandbox(), kernel);
+    if let Some(field) = unserved::of_container(container, kernel).or_else(of_labels) {
         return Err(Failure::Unserved(field));
     }
     if let Some(lacking) = image_volumes::mount(pod, container, record).await? {
@@ -318,11 +324,11 @@ fn specification(
     let env = [hardware.env(), env].concat();
     let hostname = kernel_name(&pod.desired.pod, &pod.node.config.node_name, &pod.node.config.cluster_domain)?;
     let process = process(container, &image.config, &env, &hostname)?;
-    let security = security(spec, container);
+    let mut mounts = mounts(pod, container, &env)?;
+    let security = Security { selinux: selinux::label(pod, container, &mounts)?, ..security(spec, container) };
     let id = container_id(pod.uid(), &container.name, attempt);
     let scratch = security.read_only_root.then(|| scratch(pod, &id));
     let namespaces = NamespacePaths { processes: context.processes, ..sandbox::own(pod).paths(&pod.namespaces()) };
-    let mut mounts = mounts(pod, container, &env)?;
     if let Some(users) = &namespaces.users {
         mounts = give_users(&pod.volumes(), &container.name, mounts, users)?;
     }

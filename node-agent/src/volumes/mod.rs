@@ -10,12 +10,14 @@ mod devices;
 mod env_files;
 mod host_path;
 mod huge_pages;
+mod labels;
 mod mounts;
 pub mod nfs;
 mod own_users;
 mod ownership;
 mod shown;
 mod sub_path;
+mod walk;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -36,6 +38,7 @@ pub use claimed::remove_kept;
 pub use devices::devices;
 pub use env_files::env_files;
 use huge_pages::mount_huge_pages;
+pub use labels::{label_tree, label_volumes};
 pub(crate) use mounts::make_private;
 pub use mounts::{bind_mounts, unmount_below};
 pub use own_users::give_users;
@@ -247,7 +250,7 @@ fn prepare_one(path: &Path, volume: &Volume, desired: &Desired, around: &Surroun
     let directory = Directory { path, volume: &volume.name };
     directory.create()?;
     if is_secret(volume) {
-        mounts::mount_unswapped(path, &volume.name, desired.spec().host_users == Some(false))?;
+        mounts::mount_for_secrets(path, &volume.name, desired.spec())?;
     }
     directory.open_to(0o755, group)?;
     let mount_points = mount_points(desired.spec(), &volume.name);

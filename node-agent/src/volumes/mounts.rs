@@ -9,6 +9,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use xebec_node_plan::env::expand_fully;
 use xebec_node_plan::files::is_rendered;
 use xebec_node_plan::kernel::Kernel;
+use xebec_node_plan::selinux;
 
 use super::VolumeError;
 use super::sub_path::SubPaths;
@@ -22,9 +23,18 @@ pub(super) fn mount_tmpfs(path: &Path, volume: &str, size: Option<i64>, mode: u3
     mount_memory("tmpfs", path, volume, &format!("mode={mode:o}{size}"))
 }
 
+/// Mounts memory for a pod's secrets, unless it is there. Only a tmpfs takes labels of SELinux, so pods with these have one even where the
+/// kernel may swap it.
+pub(super) fn mount_for_secrets(path: &Path, volume: &str, spec: &PodSpec) -> Result<(), VolumeError> {
+    if selinux::are_asked(spec) && facts::has_selinux() {
+        return mount_unswapped(path, volume, true).or_else(|_| mount_tmpfs(path, volume, None, 0o755));
+    }
+    mount_unswapped(path, volume, spec.host_users == Some(false))
+}
+
 /// Mounts memory that is never swapped, unless it is there. Only the agent may write to it, for a ramfs has no bounds. A tmpfs, which has some,
 /// can show its files to `own_users` of a pod; kernels that have these can keep it from being swapped.
-pub(super) fn mount_unswapped(path: &Path, volume: &str, own_users: bool) -> Result<(), VolumeError> {
+fn mount_unswapped(path: &Path, volume: &str, own_users: bool) -> Result<(), VolumeError> {
     let (kind, options) = if own_users { ("tmpfs", "mode=755,noswap") } else { ("ramfs", "mode=755") };
     mount_memory(kind, path, volume, options)
 }

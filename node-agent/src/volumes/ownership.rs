@@ -1,17 +1,14 @@
 //! `fsGroup` of volumes that hold files already: all of them belong to the group, which may read and write them.
-//!
-//! Other containers may be at work in there. So each file is opened by its name in the directory that holds it, no link is followed, and
-//! what was opened is changed.
 
-use std::ffi::OsStr;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use cap_std::ambient_authority;
-use cap_std::fs::{Dir, MetadataExt, OpenOptions, OpenOptionsExt};
+use cap_std::fs::{Dir, MetadataExt};
 
 use super::sub_path::by_descriptor;
+use super::walk::each_below;
 
 const FILE: u32 = 0o660;
 /// What is made in a directory belongs to its group.
@@ -24,38 +21,15 @@ pub(super) fn give(volume: &Path, group: u32, only_if_root_differs: bool) -> io:
     if only_if_root_differs && own.gid() == group && own.mode() & DIRECTORY == DIRECTORY {
         return Ok(());
     }
-    let mut directories = vec![PathBuf::from(".")];
-    while let Some(path) = directories.pop() {
-        let directory = match root.open_dir(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            opened => opened?,
-        };
-        for entry in directory.entries()? {
-            let name = entry?.file_name();
-            if give_one(&directory, &name, group)? {
-                directories.push(path.join(name));
-            }
+    each_below(&root, |path, metadata| {
+        let mode = if metadata.is_dir() { DIRECTORY } else { FILE };
+        if !metadata.is_symlink() {
+            change(path, metadata.gid(), metadata.mode(), (group, mode))?;
         }
-    }
+        Ok(true)
+    })?;
     // Last, so that what was interrupted begins anew.
     change(&by_descriptor(&root), own.gid(), own.mode(), (group, DIRECTORY))
-}
-
-/// Gives one file. Whether it is a directory.
-fn give_one(directory: &Dir, name: &OsStr, group: u32) -> io::Result<bool> {
-    let mut options = OpenOptions::new();
-    options.read(true).custom_flags(libc::O_PATH | libc::O_NOFOLLOW);
-    let file = match directory.open_with(name, &options) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        opened => opened?,
-    };
-    let metadata = file.metadata()?;
-    if metadata.is_symlink() {
-        return Ok(false);
-    }
-    let mode = if metadata.is_dir() { DIRECTORY } else { FILE };
-    change(&by_descriptor(&file), metadata.gid(), metadata.mode(), (group, mode))?;
-    Ok(metadata.is_dir())
 }
 
 fn change(path: &Path, has_group: u32, has_mode: u32, (group, mode): (u32, u32)) -> io::Result<()> {

@@ -61,10 +61,11 @@ pub(super) fn read(sources: &[Source]) -> Result<BTreeMap<String, Definition>> {
 }
 
 /// How the names of types begin that are served though they are not generally available yet.
-const EARLY: [&str; 3] = [
+const EARLY: [&str; 4] = [
     "io.k8s.api.admissionregistration.v1beta1.",
     "io.k8s.api.certificates.v1alpha1.ClusterTrustBundle",
     "io.k8s.api.certificates.v1beta1.ClusterTrustBundle",
+    "io.k8s.api.certificates.v1beta1.PodCertificateRequest",
 ];
 
 /// Whether the last part of a type's package is a version without `alpha` or `beta`, or no version at all; or the type is served early.

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::operations::Operations;
 
 /// Who, and on the objects of which resources.
-const ACTORS: [(&str, &str); 8] = [
+const ACTORS: [(&str, &str); 9] = [
     (
         "masters, as they answer requests",
         "apiservices bindings componentstatuses customresourcedefinitions flowschemas limitranges \
@@ -28,6 +28,7 @@ const ACTORS: [(&str, &str); 8] = [
     ),
     ("the [proxy for Ingresses](ingress.md)", "ingressclasses ingresses"),
     ("[storage drivers](storage.md#storage-drivers) and their sidecars", "volumeattachments volumeattributesclasses"),
+    ("nodes and [signers](storage.md#certificates-of-pods)", "podcertificaterequests"),
     ("clients, to elect their leaders", "leases"),
     ("whoever reads them, as in Kubernetes", "events podtemplates"),
 ];

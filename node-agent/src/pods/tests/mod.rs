@@ -1,5 +1,6 @@
 //! Node scenarios: whole pods on the fake runtime, and on a real containerd where one may be used.
 
+mod certificates;
 mod device_claims;
 mod devices;
 mod double;

@@ -32,6 +32,7 @@ mod own;
 mod propagation;
 mod pulls;
 mod runtime;
+mod selinux;
 mod users;
 mod volumes;
 

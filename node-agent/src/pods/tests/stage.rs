@@ -17,6 +17,7 @@ use xebec_proto::v1::{
     StreamFrame,
 };
 
+use super::certificates::Signer;
 use super::double::{NamedTokens, UnconnectedNetwork};
 use crate::config::AgentConfig;
 use crate::containerd::Runtime;
@@ -37,6 +38,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 pub(super) struct Stage {
     pub(super) node: Arc<Node>,
     pub(super) network: Arc<UnconnectedNetwork>,
+    pub(super) signer: Arc<Signer>,
     pub(super) pods: Pods,
     pub(super) images: watch::Sender<u64>,
     pub(super) adopted: usize,
@@ -87,7 +89,9 @@ impl Stage {
         let data_dir = config.data_dir.clone();
         let (network, uplink) = (Arc::new(UnconnectedNetwork::new()), Uplink::new());
         let csi = Csi::open(&config, &mounts(&data_dir), uplink.clone()).unwrap();
-        let node = Arc::new(Node::new(config, runtime, network.clone(), uplink, tokens, csi).unwrap());
+        let signer = Arc::new(Signer::default());
+        let node =
+            Arc::new(Node::new(config, runtime, network.clone(), uplink, (tokens, signer.clone()), csi).unwrap());
         tokio::spawn(plugins::watch(node.clone()));
         let images = watch::Sender::new(0);
         let pods = Pods::new(node.clone(), images.subscribe());
@@ -98,6 +102,7 @@ impl Stage {
         Stage {
             node,
             network,
+            signer,
             pods,
             images,
             adopted,

@@ -32,6 +32,7 @@ impl Worker {
             Action::PrepareVolumes if self.ask_for_tokens(&pod) && self.tokens.lacks(desired.spec(), now()) => {
                 self.paused = true;
             }
+            Action::PrepareVolumes if self.expects_certificates(&pod) => self.paused = true,
             // The same: tried again as soon as storage drivers are done.
             Action::PrepareVolumes if !self.are_mounted(&pod) => self.paused = true,
             Action::PrepareVolumes => {

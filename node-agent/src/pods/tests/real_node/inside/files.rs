@@ -131,8 +131,9 @@ fn beside_others() -> Room {
     };
     let mut sidecar = other("sidecar", "echo sidecar >> /job/order; sleep 1000");
     sidecar["restartPolicy"] = json!("Always");
+    let has_written = json!({"command": ["sh", "-c", "[ $(wc -l < /job/order) = 2 ]"]});
     sidecar["startupProbe"] =
-        json!({"exec": {"command": ["sh", "-c", "[ $(wc -l < /job/order) = 2 ]"]}, "periodSeconds": 1});
+        json!({"exec": has_written, "periodSeconds": 1, "timeoutSeconds": 30, "failureThreshold": 30});
     let last = other("last", "echo last >> /job/order");
     let beside = other("beside", "hostname > /dev/shm/next; mv /dev/shm/next /dev/shm/name; sleep 1000");
     let spec = json!({
