@@ -36,9 +36,11 @@ fn a_full_disk_raises_an_alarm_and_loses_nothing() {
     let leader = cluster.leader();
     assert!(written > 0, "the alarm came before anything was written");
     assert!(cluster.says(leader, "put /more x").expect("it lives").contains("NoSpace"));
-    // The rest goes, too: only what the log has ready is left.
+    // A follower whose snapshot came later has a larger one than the leader, and may have had no room for all.
+    volumes.iter().for_each(|volume| volume.grow(96 * MIB));
     cluster.settle();
     until("each log has its next segment", || volumes.iter().all(|volume| has_spare(volume.place())));
+    // The rest goes: only what the log has ready is left.
     volumes.iter().for_each(|volume| fill_up_to(volume.place(), 0));
     for n in 0..written / 2 {
         cluster.expect(cluster.leader(), &format!("delete /fill/{n:04}"));
@@ -48,7 +50,7 @@ fn a_full_disk_raises_an_alarm_and_loses_nothing() {
 
     for volume in &volumes {
         empty(volume.place());
-        volume.grow(96 * MIB);
+        volume.grow(192 * MIB);
     }
     until("writes are taken again", || {
         cluster.says(cluster.leader(), "put /more x").is_some_and(|told| told.starts_with("ok"))
