@@ -60,17 +60,21 @@ enum Command {
     },
     /// Remove everything that a killed `up` or test run left
     Down,
-    /// Set up, then verify
+    /// Set up, then verify with Debian's containerd and runc
     Test {
         /// Do not ask before packages are installed
         #[arg(long)]
         yes: bool,
     },
-    /// Change nothing, check everything: format, lints, tidy, documentation, tests, and the scenarios on a whole cluster
+    /// Change nothing, check everything: format, lints, tidy, documentation, tests, the scenarios on a whole cluster, and pods on other
+    /// runtimes
     Verify {
-        /// Then run pods on other containerds, and on crun
+        /// Fail if crun or a later containerd cannot be had
         #[arg(long)]
         runtimes: bool,
+        /// Run no pods on these
+        #[arg(long, conflicts_with = "runtimes")]
+        no_runtimes: bool,
         /// Then fuzz every decoder for a minute
         #[arg(long)]
         fuzz: bool,
@@ -142,9 +146,13 @@ fn run(command: Command) -> Result<()> {
         Command::Up { yes, release, once } => setup::run(yes).and_then(|()| up::run(profile(release), once)),
         Command::Down => up::down(),
         Command::Test { yes } => setup::for_tests(yes).and_then(|()| verify()),
-        Command::Verify { runtimes, fuzz } => {
+        Command::Verify { runtimes, no_runtimes, fuzz } => {
             verify()?;
-            let on_others = if runtimes { runtimes::run(false) } else { Ok(()) };
+            let on_others = match (runtimes, no_runtimes) {
+                (true, _) => runtimes::run(false),
+                (_, true) => Ok(()),
+                _ => runtimes::run_where_possible(),
+            };
             on_others.and_then(|()| if fuzz { fuzz::run(&[], fuzz::SECONDS) } else { Ok(()) })
         }
         Command::Runtimes { yes } => runtimes::run(yes),

@@ -1,8 +1,8 @@
 //! `cargo xtask runtimes`: pods on other programs than Debian's containerd and runc.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use nix::sched::{CloneFlags, unshare};
 use xebec_integration_tests::command;
 use xebec_integration_tests::runtimes::containerds;
@@ -31,11 +31,29 @@ pub(crate) fn run(yes: bool) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "containers need root");
     setup::run(yes)?;
     setup::install(&setup::CRUN, yes)?;
-    // A thread, since it may get mounts of its own.
-    let on_crun = std::thread::spawn(on_crun).join().map_err(|_| anyhow!("the tests on crun have not ended"))?;
+    run_on(true, &build()?)
+}
+
+/// The same as far as this machine can: what it lacks and cannot build is named, and is no error.
+pub(crate) fn run_where_possible() -> Result<()> {
+    if !nix::unistd::geteuid().is_root() {
+        return Ok(());
+    }
+    let passed_over = |error: &anyhow::Error| eprintln!("── not tested: {error:#}");
+    let has_crun = setup::install(&setup::CRUN, false).inspect_err(passed_over).is_ok();
+    run_on(has_crun, &build().inspect_err(passed_over).unwrap_or_default())
+}
+
+fn build() -> Result<Vec<PathBuf>> {
     eprintln!("── later releases of containerd, built into target/runtimes; the first time takes long");
-    let others = containerds()?;
-    tests::all(std::iter::once(on_crun).chain(others.iter().map(|bin| on(bin)))).map(drop)
+    containerds().context("build containerd 1.7 and 2")
+}
+
+fn run_on(has_crun: bool, containerds: &[PathBuf]) -> Result<()> {
+    // A thread, since it may get mounts of its own.
+    let on_crun = has_crun
+        .then(|| std::thread::spawn(on_crun).join().unwrap_or_else(|_| bail!("the tests on crun have not ended")));
+    tests::all(on_crun.into_iter().chain(containerds.iter().map(|bin| on(bin)))).map(drop)
 }
 
 fn on_crun() -> Result<usize> {

@@ -80,7 +80,7 @@ fn issued(public_key: &[u8]) -> Result<Value> {
     let [begin, renewal, end] = [0, HOUR, 2 * HOUR].map(|later| now + Duration::from_secs(later));
     let mut leaf = CertificateParams::new(["badge.shop.example".to_owned()])?;
     (leaf.not_before, leaf.not_after) = (date_time_ymd(1970, 1, 1) + begin, date_time_ymd(1970, 1, 1) + end);
-    let authority = Issuer::new(CertificateParams::default(), KeyPair::generate()?);
+    let authority = Issuer::new(CertificateParams::default(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
     let chain = leaf.signed_by(&SubjectPublicKeyInfo::from_der(public_key)?, &authority)?.pem();
     let [begin, renewal, end] = [begin, renewal, end].map(|time| (Timestamp::UNIX_EPOCH + time).to_string());
     let condition =
