@@ -1,5 +1,6 @@
 //! Disks that fill up: an alarm before there is no room, reads and deletes meanwhile, and on as soon as there is room.
 
+use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
@@ -33,20 +34,21 @@ fn a_full_disk_raises_an_alarm_and_loses_nothing() {
     empty(volumes[full].place());
 
     let written = fill(&cluster);
-    let leader = cluster.leader();
     assert!(written > 0, "the alarm came before anything was written");
-    assert!(cluster.says(leader, "put /more x").expect("it lives").contains("NoSpace"));
     // A follower whose snapshot came later has a larger one than the leader, and may have had no room for all.
     volumes.iter().for_each(|volume| volume.grow(96 * MIB));
     cluster.settle();
     until("each log has its next segment", || volumes.iter().all(|volume| has_spare(volume.place())));
-    // The rest goes: only what the log has ready is left.
-    volumes.iter().for_each(|volume| fill_up_to(volume.place(), 0));
+    // The rest goes, and so does what a checkpoint or snapshot that is given up leaves: only what the log has ready is left.
+    until("all refuse writes", || {
+        volumes.iter().for_each(|volume| fill_up_to(volume.place(), 0));
+        cluster.says(cluster.leader(), "put /more x").expect("it lives").contains("NoSpace")
+    });
     for n in 0..written / 2 {
         cluster.expect(cluster.leader(), &format!("delete /fill/{n:04}"));
     }
     ALL.iter().for_each(|at| drop(cluster.expect(*at, "barrier")));
-    assert!(!cluster.expect(leader, "range /fill/").contains("/fill/0000"));
+    assert!(!cluster.expect(cluster.leader(), "range /fill/").contains("/fill/0000"));
 
     for volume in &volumes {
         empty(volume.place());
@@ -80,7 +82,8 @@ fn has_spare(place: &Path) -> bool {
 /// Takes all room but so many bytes.
 fn fill_up_to(place: &Path, left: u64) {
     let free = || statvfs(place).map(|told| told.blocks_available() * told.fragment_size()).expect("it is there");
-    let mut ballast = std::fs::File::create(place.join("ballast")).expect("a name takes no room");
+    let mut ballast =
+        File::options().create(true).append(true).open(place.join("ballast")).expect("a name takes no room");
     let step = vec![1; 4096];
     // Nothing is left when a write fails; others may take what was free a moment ago.
     while free() > left && ballast.write_all(&step).is_ok() {}
