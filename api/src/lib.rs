@@ -44,6 +44,7 @@ pub mod node;
 pub mod object;
 pub mod openapi;
 pub mod patch;
+pub mod pem;
 pub mod pod;
 pub mod pod_certificate;
 pub mod protobuf;

@@ -37,6 +37,15 @@ pub fn is_ready(pod: &Value) -> bool {
     ready && pod["metadata"]["deletionTimestamp"].is_null()
 }
 
+/// Waits for that, and gives the pod. `named` is its name, and options such as its namespace.
+pub fn ready_pod(client: &Client, named: &[&str], within: Duration) -> Result<Value> {
+    wait::until(&format!("pod {} to be ready", named.join(" ")), within, || {
+        let pod = client.get(&[&["pod"], named].concat())?;
+        ensure!(is_ready(&pod), "it is not ready: {}", pod["status"]);
+        Ok(pod)
+    })
+}
+
 /// How many tills are ready now.
 pub fn ready(client: &Client) -> Result<usize> {
     Ok(tills(client)?.iter().filter(|pod| is_ready(pod)).count())

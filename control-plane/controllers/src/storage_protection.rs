@@ -44,7 +44,7 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 }
 
 /// The classes of attributes that a claim or a volume names.
-fn attributes(entry: &Entry) -> Vec<&str> {
+pub(crate) fn attributes(entry: &Entry) -> Vec<&str> {
     let of_claim = entry.facts.claim().into_iter();
     let of_claim = of_claim.flat_map(|claim| std::iter::once(&claim.attributes).chain(&claim.applied_attributes));
     let all = of_claim.chain(entry.facts.volume().map(|volume| &volume.attributes));

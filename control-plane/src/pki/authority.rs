@@ -5,6 +5,7 @@ use rcgen::{BasicConstraints, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyD
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::x509::X509Name;
+use xebec_api::pem;
 use xebec_proto::join::KeyedChain;
 use xebec_proto::tls;
 use xebec_proto::validity::Validity;
@@ -12,7 +13,6 @@ use xebec_proto::validity::Validity;
 use super::PkiError;
 use super::leaf::{Leaf, ending_by, lifetime, subject};
 use super::signing::Signable;
-use super::subject::pem;
 
 const AUTHORITY_LIFE: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
 /// With less than this left, an authority leaves signing to its successor, if it has one.
@@ -60,7 +60,14 @@ impl Authority {
             Issuer::from_ca_cert_der(&certificate, key).map_err(PkiError::certificate("certificate of a CA"))?;
         let name = |trusted| parse(trusted).map(|parsed| parsed.subject().as_raw().to_vec());
         let names = std::iter::once(&certificate).chain(&others).map(name).collect::<Result<_, _>>()?;
-        Ok(Self { ends: end_of(&certificate)?, pem: pem(&certificate), certificate, issuer, others, names })
+        Ok(Self {
+            ends: end_of(&certificate)?,
+            pem: pem::certificate(&certificate),
+            certificate,
+            issuer,
+            others,
+            names,
+        })
     }
 
     /// The same, with exactly these trusted beside it.
@@ -71,7 +78,7 @@ impl Authority {
                 beside.push(other);
             }
         }
-        let beside: String = beside.into_iter().map(|other| pem(other)).collect();
+        let beside: String = beside.into_iter().map(|other| pem::certificate(other)).collect();
         Self::from_pem(&format!("{}{beside}", self.pem), &self.key_pem())
     }
 
@@ -92,7 +99,7 @@ impl Authority {
 
     /// The same as PEM.
     pub fn bundle(&self) -> String {
-        self.trusted().iter().map(|certificate| pem(certificate)).collect()
+        self.trusted().iter().map(|certificate| pem::certificate(certificate)).collect()
     }
 
     /// Who is trusted beside it.

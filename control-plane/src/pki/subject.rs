@@ -1,11 +1,10 @@
 //! Certificates of callers that are in several groups. Each group is an organisation of the subject, and rcgen writes one value of each
 //! attribute: so the subject is written here, and the certificate signed once more.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use rcgen::{KeyPair, SigningKey};
 use x509_parser::asn1_rs::{Any, BitString, FromDer, Oid, Sequence, Set, ToDer, Utf8String};
 use x509_parser::oid_registry::{OID_X509_COMMON_NAME, OID_X509_ORGANIZATION_NAME};
+use xebec_api::pem;
 
 use super::PkiError;
 use super::signing::Subject;
@@ -18,7 +17,7 @@ pub(super) fn replace(certificate: &[u8], subject: &Subject, key: &KeyPair) -> R
     let content = rewrite(certificate, subject).ok_or(PkiError::Unreadable { what: "certificate" })?;
     let signature = key.sign(&content.signed).map_err(PkiError::certificate("certificate"))?;
     let whole = assemble(&content, &signature).ok_or(PkiError::Unreadable { what: "certificate" })?;
-    Ok(pem(&whole))
+    Ok(pem::certificate(&whole))
 }
 
 /// The parts of a certificate that are not its signature, in DER.
@@ -62,12 +61,4 @@ fn sequence(content: Vec<u8>) -> Option<Vec<u8>> {
 fn assemble(content: &Content, signature: &[u8]) -> Option<Vec<u8>> {
     let signature = BitString::new(0, signature).to_der_vec().ok()?;
     sequence([&content.signed[..], &content.algorithm, &signature].concat())
-}
-
-/// The certificate as PEM.
-pub(super) fn pem(certificate: &[u8]) -> String {
-    const LINE: usize = 64;
-    let text = STANDARD.encode(certificate);
-    let lines = text.as_bytes().chunks(LINE).map(|line| String::from_utf8_lossy(line) + "\n");
-    format!("-----BEGIN CERTIFICATE-----\n{}-----END CERTIFICATE-----\n", lines.collect::<String>())
 }

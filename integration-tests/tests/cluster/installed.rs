@@ -138,11 +138,7 @@ fn traces(machine: &Machine) -> Result<BTreeSet<String>> {
 fn start_pod(client: &Client, name: &str) -> Result<(Value, BTreeSet<i32>)> {
     let image = format!("--image={}", images::BUSYBOX);
     client.run(&["run", name, &image, "--image-pull-policy=Never", "--command", "--", WORK, "3600"])?;
-    let pod = wait::until("the pod to run", PATIENCE, || {
-        let pod = client.get(&["pod", name])?;
-        ensure!(shop::is_ready(&pod), "it is not ready: {}", pod["status"]);
-        Ok(pod)
-    })?;
+    let pod = shop::ready_pod(client, &[name], PATIENCE)?;
     let processes = containers::pids(&pod, WORK)?;
     ensure!(!processes.is_empty(), "the pod has no process");
     Ok((pod, processes))

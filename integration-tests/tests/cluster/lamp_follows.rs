@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use xebec_integration_tests::cli::Client;
 use xebec_integration_tests::cluster::Cluster;
-use xebec_integration_tests::{containers, images, shop, wait};
+use xebec_integration_tests::{containers, images, shop};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 /// As `docs/nodes.md` promises it.
@@ -34,11 +34,7 @@ fn objects() -> Value {
 
 /// A busy machine may hold up some changes, so the one in the middle counts.
 fn follow(client: &Client) -> Result<()> {
-    let pod = wait::until("the lamp to be ready", PATIENCE, || {
-        let pod = client.get(&["pod", "lamp"])?;
-        ensure!(shop::is_ready(&pod), "it is not ready: {}", pod["status"]);
-        Ok(pod)
-    })?;
+    let pod = shop::ready_pod(client, &["lamp"], PATIENCE)?;
     let process = containers::pids(&pod, "sleep")?.pop_first().context("the lamp has a process")?;
     let file = format!("/proc/{process}/root/lamp/colour");
     let mut times = Vec::new();

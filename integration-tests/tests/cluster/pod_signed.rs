@@ -62,11 +62,7 @@ fn sign(client: &Client) -> Result<()> {
     })?;
     client.run(&answer)?;
 
-    let pod = wait::until("the pod to be ready", PATIENCE, || {
-        let pod = client.get(&["pod", "badge"])?;
-        ensure!(shop::is_ready(&pod), "it is not ready: {}", pod["status"]);
-        Ok(pod)
-    })?;
+    let pod = shop::ready_pod(client, &["badge"], PATIENCE)?;
     let process = containers::pids(&pod, "sleep")?.pop_first().context("the pod has a process")?;
     let read = |file: &str| std::fs::read_to_string(format!("/proc/{process}/root/identity/{file}"));
     ensure!(status["certificateChain"] == read("chain")?, "the pod has another chain");

@@ -38,9 +38,5 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<()> {
 
 /// The pod, once it is ready.
 fn shown(client: &Client, name: &str) -> Result<Value> {
-    wait::until("the pod to be shown", PATIENCE, || {
-        let pod = client.get(&["pod", name, "-n", NAMESPACE])?;
-        ensure!(shop::is_ready(&pod), "it is not ready: {}", pod["status"]);
-        Ok(pod)
-    })
+    shop::ready_pod(client, &[name, "-n", NAMESPACE], PATIENCE)
 }

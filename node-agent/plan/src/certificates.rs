@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodCertificateProjection;
 use serde_json::Value;
+use xebec_api::pem;
 use xebec_api::pod_certificate::{ISSUED, chain, decision};
 use xebec_api::value::text;
-
-/// The length of a line of PEM, in the bytes that it stands for.
-const LINE: usize = 48;
 
 /// A private key and the chain that was issued for it, as PEM.
 #[derive(Clone, PartialEq, Eq)]
@@ -74,8 +70,8 @@ impl Answer {
         }
         match (chain(text(request, "/status/certificateChain").unwrap_or_default()), fresh_for(request)) {
             (Ok(chain), Some(fresh)) => {
-                let chain = chain.iter().map(|der| pem("CERTIFICATE", der)).collect();
-                Answer::Issued(Credential { key: pem("PRIVATE KEY", key), chain }, fresh)
+                let chain = chain.iter().map(|der| pem::certificate(der)).collect();
+                Answer::Issued(Credential { key: pem::block("PRIVATE KEY", key), chain }, fresh)
             }
             _ => Answer::Refused("its status cannot be read".to_owned()),
         }
@@ -86,9 +82,4 @@ impl Answer {
 fn fresh_for(request: &Value) -> Option<Duration> {
     let at = |pointer: &str| text(request, pointer)?.parse::<Timestamp>().ok();
     Duration::try_from(at("/status/beginRefreshAt")?.duration_since(at("/status/notBefore")?)).ok()
-}
-
-fn pem(label: &str, der: &[u8]) -> String {
-    let lines: String = der.chunks(LINE).map(|line| STANDARD.encode(line) + "\n").collect();
-    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }

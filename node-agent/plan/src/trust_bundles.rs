@@ -2,17 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::certificates::v1beta1::ClusterTrustBundle;
 use k8s_openapi::api::core::v1::ClusterTrustBundleProjection;
-use xebec_api::LabelSelector;
 use xebec_api::trust_bundle::{certificates, means, wanted};
+use xebec_api::{LabelSelector, pem};
 
 use crate::files::FilesError;
-
-/// Characters of a line of PEM.
-const LINE: usize = 64;
 
 /// Those that masters have told of, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,7 +39,7 @@ impl TrustBundles {
             return Err(missing(source));
         }
         let certificates: BTreeSet<&Vec<u8>> = meant.iter().flat_map(|bundle| &bundle.certificates).collect();
-        Ok(certificates.into_iter().flat_map(|certificate| pem(certificate)).collect())
+        Ok(certificates.into_iter().flat_map(|certificate| pem::certificate(certificate).into_bytes()).collect())
     }
 }
 
@@ -68,13 +63,6 @@ fn missing(source: &ClusterTrustBundleProjection) -> FilesError {
         Some(name) => FilesError::NoTrustBundle(name.clone()),
         None => FilesError::NoneOfSigner(source.signer_name.clone().unwrap_or_default()),
     }
-}
-
-fn pem(certificate: &[u8]) -> Vec<u8> {
-    let text = STANDARD.encode(certificate);
-    let lines: Vec<&[u8]> = text.as_bytes().chunks(LINE).collect();
-    let lines = lines.join(&b'\n');
-    [&b"-----BEGIN CERTIFICATE-----\n"[..], &lines, b"\n-----END CERTIFICATE-----\n"].concat()
 }
 
 #[cfg(test)]

@@ -97,7 +97,7 @@ impl Objects for ObjectClient {
     }
 }
 
-fn target(kind: &Kind, namespace: &str) -> Target {
+pub(super) fn target(kind: &Kind, namespace: &str) -> Target {
     Target {
         group: kind.group.to_owned(),
         version: kind.version.to_owned(),

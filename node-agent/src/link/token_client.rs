@@ -6,9 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use xebec_api::kinds::SERVICE_ACCOUNT;
 use xebec_proto::v1::{CreateRequest, Target};
 
-use super::objects::{Call, CallError, ObjectClient};
+use super::objects::{Call, CallError, ObjectClient, target};
 
 /// A token that a pod needs.
 #[derive(Clone, Copy, Debug)]
@@ -57,14 +58,8 @@ fn request(asked: &TokenAsked<'_>) -> CreateRequest {
     let audiences: Vec<&str> = Some(asked.audience).into_iter().filter(|audience| !audience.is_empty()).collect();
     let bound = json!({"apiVersion": "v1", "kind": "Pod", "name": asked.pod, "uid": asked.uid});
     let spec = json!({"audiences": audiences, "expirationSeconds": asked.seconds, "boundObjectRef": bound});
-    let target = Target {
-        version: "v1".to_owned(),
-        resource: "serviceaccounts".to_owned(),
-        namespace: asked.namespace.to_owned(),
-        name: asked.account.to_owned(),
-        subresource: "token".to_owned(),
-        ..Target::default()
-    };
+    let account = target(&SERVICE_ACCOUNT, asked.namespace);
+    let target = Target { name: asked.account.to_owned(), subresource: "token".to_owned(), ..account };
     let json = json!({"spec": spec}).to_string().into();
     CreateRequest { target: Some(target), json, options: None }
 }

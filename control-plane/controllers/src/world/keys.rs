@@ -11,6 +11,7 @@ use super::{AttachmentFacts, ClaimFacts, Entry, NodeFacts, Readiness, VolumeFact
 use crate::ingress::restricts;
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{Port, addresses, may_be_balanced, ports};
+use crate::storage_protection::attributes;
 
 /// By what they are found.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,8 +75,8 @@ impl IndexKey {
                 });
                 volumes.chain(devices).map(|(of, name)| IndexKey::User(entry.reference.sibling(of, name))).collect()
             }
-            Facts::Volume(volume) => of_volume(volume),
-            Facts::Claim(claim) => of_claim(claim),
+            Facts::Volume(volume) => with_attributes(entry, of_volume(volume)),
+            Facts::Claim(claim) => with_attributes(entry, vec![of_claim(claim)]),
             Facts::Attachment(attachment) => {
                 let volume = attachment.volume.clone().map(IndexKey::Attached);
                 volume.into_iter().chain([IndexKey::AttachedTo(attachment.node.clone())]).collect()
@@ -98,21 +99,20 @@ fn of_volume(volume: &VolumeFacts) -> Vec<IndexKey> {
     }];
     keys.extend(volume.kept_on.clone().map(IndexKey::KeptOn));
     keys.extend(volume.csi.as_ref().map(|csi| IndexKey::Driver(csi.driver.clone())));
-    keys.extend(of_attributes(&volume.attributes));
     keys
 }
 
-fn of_claim(claim: &ClaimFacts) -> Vec<IndexKey> {
-    let binding = match &claim.volume {
-        Some(volume) => IndexKey::Volume(volume.clone()),
-        None => IndexKey::Waiting(claim.class.clone()),
-    };
-    let attributes = std::iter::once(&claim.attributes).chain(&claim.applied_attributes);
-    attributes.filter_map(|class| of_attributes(class)).chain([binding]).collect()
+/// What ties a claim or a volume to others, and the classes of attributes that it names.
+fn with_attributes(entry: &Entry, mut keys: Vec<IndexKey>) -> Vec<IndexKey> {
+    keys.extend(attributes(entry).into_iter().map(|class| IndexKey::Attributes(class.to_owned())));
+    keys
 }
 
-fn of_attributes(class: &str) -> Option<IndexKey> {
-    (!class.is_empty()).then(|| IndexKey::Attributes(class.to_owned()))
+fn of_claim(claim: &ClaimFacts) -> IndexKey {
+    match &claim.volume {
+        Some(volume) => IndexKey::Volume(volume.clone()),
+        None => IndexKey::Waiting(claim.class.clone()),
+    }
 }
 
 fn of_ingress(entry: &Entry) -> Vec<IndexKey> {
