@@ -51,10 +51,16 @@ fn sign(client: &Client) -> Result<()> {
         client.list(&[REQUESTS, "--field-selector=spec.podName=badge"])?.pop().context("there is no request")
     })?;
     let public_key = STANDARD.decode(request["spec"]["pkixPublicKey"].as_str().unwrap_or_default())?;
-    let status = issued(&public_key)?;
-    let (name, patch) =
-        (request["metadata"]["name"].as_str().unwrap_or_default(), json!({ "status": status }).to_string());
-    let answer = ["patch", REQUESTS, name, "--subresource=status", "--type=merge", "-p", &patch];
+    let name = request["metadata"]["name"].as_str().unwrap_or_default();
+    let patch = ["patch", REQUESTS, name, "--subresource=status", "--type=merge", "-p"];
+    let now = Duration::from_secs(Timestamp::now().as_second().unsigned_abs());
+    let stale = json!({ "status": issued(&public_key, now - Duration::from_mins(6))? }).to_string();
+    let refusal = client.run(&[&patch[..], &[&stale]].concat()).err().context("an old certificate was taken")?;
+    ensure!(format!("{refusal:#}").contains("within 5 minutes"), refusal);
+
+    let status = issued(&public_key, now)?;
+    let fresh = json!({ "status": status }).to_string();
+    let answer = [&patch[..], &[&fresh]].concat();
     wait::until("the clerk to be refused", PATIENCE, || {
         let refusal = client.run(&[&answer[..], &["--as=clerk"]].concat()).err().context("the clerk has signed")?;
         ensure!(format!("{refusal:#}").contains("not permitted to sign"), refusal);
@@ -70,10 +76,9 @@ fn sign(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// The status of a request with a certificate for two hours from now.
-fn issued(public_key: &[u8]) -> Result<Value> {
-    let now = Duration::from_secs(Timestamp::now().as_second().unsigned_abs());
-    let [begin, renewal, end] = [0, HOUR, 2 * HOUR].map(|later| now + Duration::from_secs(later));
+/// The status of a request with a certificate for two hours, `from` so long after 1970.
+fn issued(public_key: &[u8], from: Duration) -> Result<Value> {
+    let [begin, renewal, end] = [0, HOUR, 2 * HOUR].map(|later| from + Duration::from_secs(later));
     let mut leaf = CertificateParams::new(["badge.shop.example".to_owned()])?;
     (leaf.not_before, leaf.not_after) = (date_time_ymd(1970, 1, 1) + begin, date_time_ymd(1970, 1, 1) + end);
     let authority = Issuer::new(CertificateParams::default(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
