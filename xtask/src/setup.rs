@@ -49,6 +49,9 @@ pub(crate) const ETCD: [Package; 1] = [("etcd-server", "is what the store is com
 /// What starts containers in place of runc.
 pub(crate) const CRUN: [Package; 1] = [("crun", "starts containers as runc does")];
 
+/// What the order of functions is found with.
+pub(crate) const VALGRIND: [Package; 1] = [("valgrind", "notes which functions an agent runs")];
+
 /// What the proxy is compared with.
 pub(crate) const NGINX: [Package; 1] =
     [("nginx", "is what the proxy for Ingresses is compared with; Debian also starts it as a service on port 80")];
