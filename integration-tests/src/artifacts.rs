@@ -92,7 +92,7 @@ pub fn released_by(mut zigbuild: Command, target: &str) -> Result<PathBuf> {
     one(make(zigbuild, Profile::Release, &arguments, &[])?)
 }
 
-/// The same for this machine, with its symbols. The linker writes to `map` where it has put each function.
+/// Builds the release for this machine, with its symbols. The linker writes to `map` where it has put each function.
 pub fn released_with_map(map: &Path) -> Result<PathBuf> {
     let map = format!("-Clink-arg=-Wl,-Map={}", map.display());
     cargo(Profile::Release, &["rustc", "--package", "xebec", "--bin", "xebec"], &["--", "-Cstrip=none", &map])

@@ -18,8 +18,6 @@ use crate::setup;
 use crate::up::signals::Signals;
 
 const SCRIPT: &str = "cli/link-order.ld";
-/// An agent is far slower under callgrind.
-const START: Duration = Duration::from_secs(300);
 /// What an agent does again and again has been done after this.
 const REST: Duration = Duration::from_secs(65);
 
@@ -54,9 +52,7 @@ fn record(program: &Path, profile: &Path) -> Result<()> {
 }
 
 fn join_and_rest(cluster: &mut Cluster) -> Result<()> {
-    cluster.add_master()?;
-    cluster.add_worker()?;
-    cluster.wait_until_nodes_are_ready(START)?;
+    cluster.add_all()?;
     std::thread::sleep(REST);
     cluster.check_running()
 }
