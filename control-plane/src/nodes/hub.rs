@@ -1,6 +1,7 @@
 //! All nodes of the cluster, as this master sees them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::runtime::Handle;
@@ -15,6 +16,7 @@ use xebec_proto::v1::{OpenStream, RenewCertificate, TrustedAuthorities, UsageWan
 
 use super::images::Images;
 use super::liveness::{HeldCertificate, Liveness, NodeLiveness, NodeReport, NodeUsageReport};
+use super::outbox::Outbox;
 use super::projector::{Command, Projector};
 use super::service::NodesService;
 use super::sessions::Sessions;
@@ -25,6 +27,8 @@ use crate::throttle::Throttle;
 
 /// Commands to the projector that wait; askers wait for a place.
 const COMMANDS: usize = 64;
+/// So long after its start a master waits for a node without a session: agents dial again after 3 s at most, and may take 5 s for it.
+const ARRIVAL: Duration = Duration::from_secs(8);
 
 /// What agents are told of this master and its cluster.
 #[derive(Debug, Clone)]
@@ -67,6 +71,7 @@ pub(super) struct Shared {
 #[derive(Clone)]
 pub struct NodeHub {
     shared: Arc<Shared>,
+    started: Instant,
     _tasks: Arc<Tasks>,
 }
 
@@ -104,7 +109,7 @@ impl NodeHub {
             tokio::spawn(keep_alive::note(shared.clone())),
             tokio::spawn(quorum::watch(shared.clone())),
         ];
-        NodeHub { shared, _tasks: Arc::new(Tasks(tasks)) }
+        NodeHub { shared, started: Instant::now(), _tasks: Arc::new(Tasks(tasks)) }
     }
 
     /// The gRPC service that agents call. Requests need an `Arc<User>` among their extensions.
@@ -159,16 +164,25 @@ impl NodeHub {
     pub fn usage(&self) -> Vec<NodeUsageReport> {
         self.shared.liveness.usage(Instant::now())
     }
+
+    /// The way to a node. A master that has just started serves users before the agents are back.
+    async fn outbox(&self, node: &str, deadline: Instant) -> Result<Outbox, Status> {
+        let (mut changed, end) = (self.changed(), deadline.min(self.started + ARRIVAL));
+        loop {
+            if let Some(outbox) = self.shared.sessions.outbox(node) {
+                return Ok(outbox);
+            }
+            if Instant::now() >= end || tokio::time::timeout_at(end, changed.changed()).await.is_err() {
+                return Err(Status::service_unavailable(format!("node {node} has no session with this master")));
+            }
+        }
+    }
 }
 
 #[async_trait]
 impl NodeStreams for NodeHub {
     async fn open(&self, node: &str, mut open: OpenStream, deadline: Instant) -> Result<NodeStream, Status> {
-        let outbox = self
-            .shared
-            .sessions
-            .outbox(node)
-            .ok_or_else(|| Status::service_unavailable(format!("node {node} has no session with this master")))?;
+        let outbox = self.outbox(node, deadline).await?;
         open.stream_id = uuid::Uuid::new_v4().to_string();
         let (mut request, stream) = self.shared.waiting.ask(node, &open.stream_id);
         outbox.send(vec![Message::OpenStream(open)]);
