@@ -10,7 +10,8 @@ pub mod readiness;
 pub mod references;
 mod template_pointer;
 
-use k8s_openapi::api::core::v1::{Container, PodSpec};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::value::list;
@@ -20,6 +21,16 @@ pub use facts::{DEFAULT_SCHEDULER, NamedPort, PodFacts};
 pub use phase::Phase;
 pub use references::{Reference, Referent};
 pub use template_pointer::template_pointer;
+
+/// A pod that is read as JSON, as its type. A crate that called serde for it would compile the decoders of all its parts once more.
+pub fn decode(pod: &Value) -> serde_json::Result<Pod> {
+    Pod::deserialize(pod)
+}
+
+/// The same for its spec alone.
+pub fn decode_spec(spec: &Value) -> serde_json::Result<PodSpec> {
+    PodSpec::deserialize(spec)
+}
 
 /// A pod's containers, those that prepare it first. Ephemeral ones are of another kind.
 pub fn containers(spec: &PodSpec) -> impl Iterator<Item = &Container> {

@@ -1,6 +1,7 @@
 //! The parts of a pod that have a path of their own: containers to look into it with, and what its containers may use.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Unique;
@@ -109,7 +110,7 @@ fn each_ephemeral(pod: &Pod, path: &FieldPath, errors: &mut FieldErrors) {
         map.into_iter().for_each(|map| {
             map.retain(|key, _| key != "targetContainerName" && !NOT_EPHEMERAL.contains(&key.as_str()))
         });
-        if let Ok(plain) = serde_json::from_value::<Container>(value) {
+        if let Ok(plain) = Container::deserialize(&value) {
             container::validate(&plain, Role::Main, &pod_has, &path, errors);
         }
     }

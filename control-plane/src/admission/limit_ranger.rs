@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::PodSpec;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use xebec_api::amounts::pod::{Sort, asked};
 use xebec_api::amounts::{self, Amounts};
 use xebec_api::kinds::LIMIT_RANGE;
-use xebec_api::pod::containers_in;
+use xebec_api::pod::{containers_in, decode_spec};
 use xebec_api::quantity::Quantity;
 use xebec_api::value::{list, text};
 use xebec_api::{Status, Subresource};
@@ -134,7 +132,7 @@ fn pod_faults(pod: &Value, limit: &Value) -> Vec<String> {
         }
         Some("Pod") => {
             // It was validated, so it decodes.
-            let spec = PodSpec::deserialize(&pod["spec"]).unwrap_or_default();
+            let spec = decode_spec(&pod["spec"]).unwrap_or_default();
             let (requests, limits) = (asked(&spec, Sort::Requests), asked(&spec, Sort::Limits));
             ResourceRequirements { what: "Pod", requests, limits }.faults(limit)
         }

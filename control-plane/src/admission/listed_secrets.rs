@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::PodSpec;
-use serde::Deserialize;
 use serde_json::Value;
-use xebec_api::pod::{Referent, references};
+use xebec_api::pod::{Referent, decode_spec, references};
 use xebec_api::value::{list, text};
 
 const ENFORCED: &str = "/metadata/annotations/kubernetes.io~1enforce-mountable-secrets";
@@ -33,7 +31,7 @@ struct Used {
 
 fn used(pod: &Value) -> BTreeSet<Used> {
     // A pod that does not decode is refused elsewhere.
-    let mut spec = PodSpec::deserialize(&pod["spec"]).unwrap_or_default();
+    let mut spec = decode_spec(&pod["spec"]).unwrap_or_default();
     let pulls = spec.image_pull_secrets.take().into_iter().flatten();
     let pulls = pulls.map(|secret| Used { pulls: true, name: secret.name.into() });
     let seen = references::of("", &spec).into_iter().filter(|reference| reference.to == Referent::Secret);

@@ -5,12 +5,10 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::PodSpec;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use xebec_api::kinds::SERVICE_ACCOUNT;
 use xebec_api::pod::mirror::is_mirror;
-use xebec_api::pod::references;
+use xebec_api::pod::{decode_spec, references};
 use xebec_api::{Status, Subresource, value};
 
 use super::{Admission, AdmissionRequest, listed_secrets};
@@ -85,7 +83,7 @@ impl ServiceAccount {
 }
 
 fn refers_to_nothing(request: &AdmissionRequest<'_>) -> Result<(), Status> {
-    let spec = PodSpec::deserialize(&request.object["spec"]);
+    let spec = decode_spec(&request.object["spec"]);
     let spec = spec.map_err(|error| Status::bad_request(error.to_string()))?;
     let found = references::of(request.name, &spec).first().map(|one| one.to.plural());
     let devices = spec.resource_claims.iter().flatten().next().map(|_| "resourceclaims");

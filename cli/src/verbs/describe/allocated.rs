@@ -4,7 +4,7 @@ use serde_json::Value;
 use xebec_api::Quantity;
 use xebec_api::amounts::pod::{Sort, taken};
 use xebec_api::amounts::{self, Amounts};
-use xebec_api::pod::Phase;
+use xebec_api::pod::{Phase, decode};
 
 use crate::print::Table;
 
@@ -17,7 +17,7 @@ pub(super) fn of(node: &Value, pods: Vec<Value>) -> String {
     let (mut requests, mut limits) = (Amounts::new(), Amounts::new());
     for pod in pods.into_iter().filter(|pod| !Phase::of_value(pod).is_final()) {
         // Of a pod that we cannot read, nothing is known.
-        let Ok(pod) = serde_json::from_value(pod) else { continue };
+        let Ok(pod) = decode(&pod) else { continue };
         amounts::add(&mut requests, &taken(&pod, Sort::Requests));
         amounts::add(&mut limits, &taken(&pod, Sort::Limits));
     }

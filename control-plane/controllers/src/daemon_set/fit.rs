@@ -1,9 +1,10 @@
 //! Which nodes run a DaemonSet's pod: those that the scheduler would put it on if they were empty.
 
-use k8s_openapi::api::core::v1::{Pod, PodSpec, Taint};
+use k8s_openapi::api::core::v1::{Pod, Taint};
 use serde_json::{Value, json};
 use xebec_api::fit::{Demand, Requirement, RequirementOperator};
 use xebec_api::node::{NOT_READY, UNREACHABLE};
+use xebec_api::pod::decode_spec;
 
 use crate::world::{Entry, Transition};
 
@@ -48,7 +49,7 @@ pub fn tolerate(spec: &mut Value) {
 /// What the pods of a DaemonSet, whose template has this spec, ask of their nodes.
 pub(crate) fn demand_of(mut spec: Value) -> Option<Demand> {
     tolerate(&mut spec);
-    let spec: PodSpec = serde_json::from_value(spec).ok()?;
+    let spec = decode_spec(&spec).ok()?;
     Some(Demand::from_pod(&Pod { spec: Some(spec), ..Pod::default() }))
 }
 

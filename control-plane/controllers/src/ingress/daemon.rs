@@ -7,13 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::apps::v1::DaemonSetSpec;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
-use xebec_api::SpecOf;
 use xebec_api::fit::Demand;
 use xebec_api::ingress_class::{PROXY_LABEL, PROXY_STATUS_PORT};
 use xebec_api::kinds::DAEMON_SET;
+use xebec_api::pod::decode_spec;
 use xebec_api::value::list;
 
 use super::{NAME, NAMESPACE, PRIORITY_CLASS, failover, restricts, served_classes, service, upgrade};
@@ -91,8 +90,8 @@ pub(super) fn has(dependent: &Entry) -> bool {
 
 /// The ports that it asks the nodes for.
 pub(crate) fn ports(set: &Entry) -> Vec<Port> {
-    let set = set.object.decode::<SpecOf<DaemonSetSpec>>().ok().and_then(|set| set.spec);
-    let pod = Pod { spec: set.and_then(|spec| spec.template.spec), ..Pod::default() };
+    let spec = decode_spec(&set.object.to_value()["spec"]["template"]["spec"]).ok();
+    let pod = Pod { spec, ..Pod::default() };
     Demand::from_pod(&pod).host_ports.into_iter().map(|port| (port.protocol, port.port)).collect()
 }
 

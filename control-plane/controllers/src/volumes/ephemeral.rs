@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaimTemplate, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaimTemplate;
 use serde_json::{Value, json};
 use xebec_api::kinds::POD;
 
@@ -40,7 +40,7 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
     if entry.facts.pod().is_none_or(|pod| pod.phase.is_final()) {
         return Outcome::default();
     }
-    let Ok(pod) = entry.object.decode::<Pod>() else { return Outcome::default() };
+    let Ok(pod) = xebec_api::pod::decode(&entry.object.to_value()) else { return Outcome::default() };
     let volumes = pod.spec.into_iter().flat_map(|spec| spec.volumes.into_iter().flatten());
     let templates = volumes.filter_map(|volume| Some((volume.name, volume.ephemeral?.volume_claim_template?)));
     Outcome::of(templates.filter_map(|(name, template)| provide(world, entry, &name, template)).collect())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{Node, Pod, Service};
+use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ use xebec_api::gateway;
 use xebec_api::gateway::spec::{ClassSpec, GatewaySpec, GrantSpec, TlsPolicySpec};
 use xebec_api::node::NodeFacts;
 use xebec_api::object::{Object, ObjectError, SpecOf};
-use xebec_api::pod::PodFacts;
+use xebec_api::pod::{self, PodFacts};
 use xebec_api::selectors::LabelSelector;
 use xebec_api::storage::{AttachmentFacts, ClaimFacts, VolumeFacts};
 
@@ -85,7 +85,7 @@ impl Facts {
     pub(super) fn read(resource: Resource, object: &Object) -> (Self, Option<ObjectError>) {
         let facts = match resource {
             Resource::PODS if object.pod().is_some() => Ok(Self::Pod(object.clone())),
-            Resource::PODS => object.decode::<Pod>().map(|_| Self::None),
+            Resource::PODS => pod::decode(&object.to_value()).map(|_| Self::None).map_err(ObjectError::Decode),
             Resource::NODES if object.node().is_some() => Ok(Self::Node(object.clone())),
             Resource::NODES => object.decode::<Node>().map(|_| Self::None),
             Resource::DEPLOYMENTS | Resource::REPLICA_SETS | Resource::STATEFUL_SETS | Resource::DAEMON_SETS => {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{Capabilities, Container, ContainerPort, Lifecycle, PodSpec, Probe, SecurityContext};
 use serde::Deserialize;
 use serde_json::Value;
-use xebec_api::pod::containers;
 pub(super) use xebec_api::pod::template_pointer;
+use xebec_api::pod::{containers, decode_spec};
 
 /// A pod, or the pods that something will make.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ impl Subject {
 
     /// A pod, or a template as if it were one.
     pub(super) fn of_pod(pod: &Value) -> Option<Self> {
-        let spec = PodSpec::deserialize(pod.get("spec")?).ok()?;
+        let spec = decode_spec(pod.get("spec")?).ok()?;
         let annotations = pod.pointer("/metadata/annotations").map(BTreeMap::deserialize);
         Some(Self { is_pod: true, annotations: annotations.and_then(Result::ok).unwrap_or_default(), spec })
     }

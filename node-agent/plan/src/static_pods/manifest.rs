@@ -1,10 +1,9 @@
 //! From a file to a pod, as kubelet has it: the pod is named for its node too, is bound to it, and stays whatever taints it gets.
 
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use xebec_api::kinds::POD;
-use xebec_api::pod::{mirror, references};
+use xebec_api::pod::{decode, mirror, references};
 use xebec_api::value::{child, fill, text};
 use xebec_api::{FieldError, FieldErrors, FieldPath, Status, schema};
 
@@ -31,7 +30,7 @@ pub fn read(mut object: Value, node: &str) -> Result<(Pod, Vec<String>), Status>
     POD.prepare_create(&mut object);
     let name = text(&object, "/metadata/name").unwrap_or_default().to_owned();
     refuse(&name, &POD.validate_create(&object))?;
-    let mut pod = Pod::deserialize(&object).map_err(|error| Status::bad_request(error.to_string()))?;
+    let mut pod = decode(&object).map_err(|error| Status::bad_request(error.to_string()))?;
     if let Some(spec) = &mut pod.spec {
         refuse(&name, &of_the_cluster(&name, spec))?;
         spec.priority = Some(PRIORITY);

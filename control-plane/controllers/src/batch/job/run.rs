@@ -176,7 +176,7 @@ impl<'a> Run<'a> {
         now: Moment,
     ) -> Self {
         let SpecAndStatus { spec, status } = job;
-        let reported = serde_json::from_value(status.clone()).unwrap_or_default();
+        let reported = Deserialize::deserialize(&status).unwrap_or_default();
         let workers = pods.iter().copied().filter_map(Worker::read).collect();
         Self { world, entry, spec, reported, verdict: verdict::written(&status), status, workers, now }
     }
