@@ -78,11 +78,10 @@ pub fn driver(name: &str) -> Result<PathBuf> {
     to_try(name, &["build", "--workspace", "--example", name])
 }
 
-/// Builds `xebec` as it is released, for this machine or for another `target`.
-pub fn released(target: Option<&str>) -> Result<PathBuf> {
-    let target = target.into_iter().flat_map(|target| ["--target", target]);
-    let arguments: Vec<&str> = ["build", "--package", "xebec", "--bin", "xebec"].into_iter().chain(target).collect();
-    cargo(Profile::Release, &arguments, &[])
+/// Builds `xebec` as it is released. This machine too is named as `target`: else the functions would have other hashes than in
+/// `cli/link-order.ld`.
+pub fn released(target: &str) -> Result<PathBuf> {
+    cargo(Profile::Release, &["build", "--package", "xebec", "--bin", "xebec", "--target", target], &[])
 }
 
 /// The same by `cargo zigbuild`, which links for the C library that the target names, as in `x86_64-unknown-linux-gnu.2.31`.
@@ -92,10 +91,11 @@ pub fn released_by(mut zigbuild: Command, target: &str) -> Result<PathBuf> {
     one(make(zigbuild, Profile::Release, &arguments, &[])?)
 }
 
-/// Builds the release for this machine, with its symbols. The linker writes to `map` where it has put each function.
-pub fn released_with_map(map: &Path) -> Result<PathBuf> {
+/// The same with its symbols. The linker writes to `map` where it has put each function.
+pub fn released_with_map(target: &str, map: &Path) -> Result<PathBuf> {
     let map = format!("-Clink-arg=-Wl,-Map={}", map.display());
-    cargo(Profile::Release, &["rustc", "--package", "xebec", "--bin", "xebec"], &["--", "-Cstrip=none", &map])
+    let arguments = ["rustc", "--package", "xebec", "--bin", "xebec", "--target", target];
+    cargo(Profile::Release, &arguments, &["--", "-Cstrip=none", &map])
 }
 
 /// Builds a program of this workspace.

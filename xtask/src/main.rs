@@ -107,7 +107,7 @@ enum Command {
     Package(package::Options),
     /// Write the API's schema table again, after k8s-openapi or the supplement has changed
     Codegen,
-    /// Write cli/link-order.ld again, after an agent's memory at rest has grown
+    /// Write cli/link-order.ld again, before a release
     LinkOrder {
         /// Do not ask before packages are installed
         #[arg(long)]

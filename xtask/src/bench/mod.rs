@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use xebec_integration_tests::artifacts::{host_target, released};
 use xebec_integration_tests::peers::{self, Peers};
 
 use crate::{cargo, setup};
@@ -181,7 +182,10 @@ fn busy(options: &BusyOptions) -> Result<()> {
 
 fn node(options: &NodeOptions) -> Result<()> {
     setup::run(options.yes)?;
-    compare("xebec-bench-node", &WITH_XEBEC, options.options.iter().cloned())
+    // Its memory depends on the order of its functions, which is recorded for the release.
+    let xebec = format!("--xebec={}", released(&host_target()?)?.display());
+    let arguments = std::iter::once(xebec).chain(options.options.iter().cloned());
+    compare("xebec-bench-node", &["--package", "xebec-bench"], arguments)
 }
 
 fn network(options: &NetworkOptions) -> Result<()> {

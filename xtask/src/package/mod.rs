@@ -19,6 +19,7 @@ use sha2::{Digest, Sha256};
 use xebec_integration_tests::artifacts::{host_target, released, workspace};
 use xebec_integration_tests::command;
 
+use crate::link_order;
 use needs::Needs;
 use platform::Platform;
 
@@ -40,6 +41,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Builds and packs, each program as soon as it is there.
 pub(crate) fn run(options: &Options) -> Result<()> {
+    link_order::warn_if_old()?;
     let host = host_target()?;
     let here = Platform::of(&host)?;
     let folder = workspace().join("target/package");
@@ -50,7 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let machines = if options.check { Some(check::prepare(&folder, options.yes)?) } else { None };
 
     // One that runs here tells the manual and completions of all.
-    let mut speaker = if runs_here { None } else { Some(released(None)?) };
+    let mut speaker = if runs_here { None } else { Some(released(&host)?) };
     let (listed, mut sums) = (folder.join("SHA256SUMS"), String::new());
     for recipe in &recipes {
         let program = recipe.build()?;
@@ -93,7 +95,7 @@ fn tell(path: &Path) {
     eprintln!("{}", path.display());
 }
 
-fn sum(bytes: &[u8]) -> String {
+pub(crate) fn sum(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

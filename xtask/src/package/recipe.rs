@@ -22,10 +22,8 @@ pub(super) struct Recipe {
 /// With what it is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BuildMethod {
-    /// What builds everything here.
-    Native,
     /// A linker and a C library that somebody has installed for the target.
-    Cross,
+    Installed,
     /// What makes programs for older systems too.
     Portable,
 }
@@ -38,8 +36,7 @@ impl Recipe {
     /// Builds it, and says where it is.
     pub(super) fn build(&self) -> Result<PathBuf> {
         match self.way {
-            BuildMethod::Native => released(None),
-            BuildMethod::Cross => released(Some(&self.target)),
+            BuildMethod::Installed => released(&self.target),
             BuildMethod::Portable => portable::build(&self.target),
         }
     }
@@ -75,10 +72,8 @@ fn wanted(target: Option<&str>, host: &str) -> Result<Vec<Recipe>> {
         targets.sort_by_key(|target| *target != host);
         return targets.into_iter().map(|target| Recipe::new(target, BuildMethod::Portable)).collect();
     };
-    let is_native = target == host || target == "host-tuple";
-    let recipe =
-        if is_native { Recipe::new(host, BuildMethod::Native) } else { Recipe::new(target, BuildMethod::Cross) };
-    Ok(vec![recipe?])
+    let target = if target == "host-tuple" { host } else { target };
+    Ok(vec![Recipe::new(target, BuildMethod::Installed)?])
 }
 
 /// Rust's own, which comes for one kind of machine at a time.
@@ -117,9 +112,9 @@ mod tests {
         let (intel, arm) = ("x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu");
         check(None, intel, &[("amd64", BuildMethod::Portable), ("arm64", BuildMethod::Portable)]);
         check(None, arm, &[("arm64", BuildMethod::Portable), ("amd64", BuildMethod::Portable)]);
-        check(Some("host-tuple"), arm, &[("arm64", BuildMethod::Native)]);
-        check(Some(intel), intel, &[("amd64", BuildMethod::Native)]);
-        check(Some(arm), intel, &[("arm64", BuildMethod::Cross)]);
+        check(Some("host-tuple"), arm, &[("arm64", BuildMethod::Installed)]);
+        check(Some(intel), intel, &[("amd64", BuildMethod::Installed)]);
+        check(Some(arm), intel, &[("arm64", BuildMethod::Installed)]);
         assert!(wanted(Some("x86_64-pc-windows-msvc"), intel).is_err());
     }
 

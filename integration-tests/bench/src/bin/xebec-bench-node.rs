@@ -10,7 +10,7 @@ use xebec_integration_tests::artifacts::Artifacts;
 
 /// Pods and pulls of a node beside those of containerd's own CRI plugin, on the same containerd
 #[derive(Parser)]
-#[command(name = "cargo xtask bench node")]
+#[command(name = "cargo xtask bench node", args_override_self = true)]
 struct Arguments {
     #[command(flatten)]
     plan: Plan,
