@@ -78,16 +78,23 @@ pub fn driver(name: &str) -> Result<PathBuf> {
     to_try(name, &["build", "--workspace", "--example", name])
 }
 
-/// Builds `xebec` as it is released. This machine too is named as `target`: else the functions would have other hashes than in
-/// `cli/link-order.ld`.
-pub fn released(target: &str) -> Result<PathBuf> {
-    cargo(Profile::Release, &["build", "--package", "xebec", "--bin", "xebec", "--target", target], &[])
+/// Builds `xebec` as it is released, for this machine or for another `target`.
+pub fn released(target: Option<&str>) -> Result<PathBuf> {
+    // Without a target the functions would have other hashes than in `cli/link-order.ld`.
+    let host = host_target()?;
+    cargo(
+        Profile::Release,
+        &["build", "--package", "xebec", "--bin", "xebec", "--target", target.unwrap_or(&host)],
+        &[],
+    )
 }
 
 /// The same by `cargo zigbuild`, which links for the C library that the target names, as in `x86_64-unknown-linux-gnu.2.31`.
 pub fn released_by(mut zigbuild: Command, target: &str) -> Result<PathBuf> {
     zigbuild.current_dir(workspace());
-    let arguments = ["zigbuild", "--package", "xebec", "--bin", "xebec", "--target", target];
+    // cargo's default, which zigbuild changes. The hashes in `cli/link-order.ld` depend on it.
+    let default = "--config=target-applies-to-host=true";
+    let arguments = ["zigbuild", default, "--package", "xebec", "--bin", "xebec", "--target", target];
     one(make(zigbuild, Profile::Release, &arguments, &[])?)
 }
 

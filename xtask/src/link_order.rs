@@ -44,7 +44,7 @@ pub(crate) fn run(yes: bool) -> Result<()> {
 pub(crate) fn warn_if_old() -> Result<()> {
     if !read(&workspace().join(SCRIPT))?.starts_with(&heading()?) {
         let changed = SETTINGS.join(", ");
-        eprintln!("warning: one of {changed} is newer than {SCRIPT}, so agents may take more memory");
+        eprintln!("warning: one of {changed} has changed since {SCRIPT} was written, so agents may take more memory");
         eprintln!("hint: `cargo xtask link-order` writes it again");
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use xebec_integration_tests::artifacts::{host_target, released};
+use xebec_integration_tests::artifacts::released;
 use xebec_integration_tests::peers::{self, Peers};
 
 use crate::{cargo, setup};
@@ -183,7 +183,7 @@ fn busy(options: &BusyOptions) -> Result<()> {
 fn node(options: &NodeOptions) -> Result<()> {
     setup::run(options.yes)?;
     // Its memory depends on the order of its functions, which is recorded for the release.
-    let xebec = format!("--xebec={}", released(&host_target()?)?.display());
+    let xebec = format!("--xebec={}", released(None)?.display());
     let arguments = std::iter::once(xebec).chain(options.options.iter().cloned());
     compare("xebec-bench-node", &["--package", "xebec-bench"], arguments)
 }

@@ -52,7 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let machines = if options.check { Some(check::prepare(&folder, options.yes)?) } else { None };
 
     // One that runs here tells the manual and completions of all.
-    let mut speaker = if runs_here { None } else { Some(released(&host)?) };
+    let mut speaker = if runs_here { None } else { Some(released(None)?) };
     let (listed, mut sums) = (folder.join("SHA256SUMS"), String::new());
     for recipe in &recipes {
         let program = recipe.build()?;

@@ -36,7 +36,7 @@ impl Recipe {
     /// Builds it, and says where it is.
     pub(super) fn build(&self) -> Result<PathBuf> {
         match self.way {
-            BuildMethod::Installed => released(&self.target),
+            BuildMethod::Installed => released(Some(&self.target)),
             BuildMethod::Portable => portable::build(&self.target),
         }
     }
