@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{KINDS, Kind};
+use super::{CORE_GROUP, KINDS, Kind};
 use crate::custom::{self, Full, Rows};
 use crate::{conditions, value};
 
@@ -66,7 +66,7 @@ impl Catalogue {
 
     /// The kind an object says it is, by its `apiVersion` and `kind`; also in a version that is stored and not served.
     pub fn find_api_version(&self, api_version: &str, kind: &str) -> Option<&'static Kind> {
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        let (group, version) = api_version.split_once('/').unwrap_or((CORE_GROUP, api_version));
         self.kinds().chain(self.stored_custom()).find(|k| k.group == group && k.version == version && k.kind == kind)
     }
 

@@ -141,7 +141,7 @@ pub struct Kind {
 impl Kind {
     /// What most rows share: a namespaced kind of the core group with every verb and no behaviour of its own.
     pub(crate) const BASE: Self = Self {
-        group: "",
+        group: super::CORE_GROUP,
         version: "v1",
         kind: "",
         list_kind: "",

@@ -212,7 +212,8 @@ impl Schema {
 impl Type {
     /// The field of that name.
     pub fn field(&self, name: &str) -> Option<&Field> {
-        let at = self.fields.binary_search_by(|field| field.name.as_ref().cmp(name)).ok()?;
+        // Most names differ in their first byte, which is compared sooner than `memcmp` is called.
+        let at = self.fields.binary_search_by(|field| field.name.bytes().cmp(name.bytes())).ok()?;
         self.fields.get(at)
     }
 

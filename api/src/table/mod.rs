@@ -128,12 +128,15 @@ impl IncludeObject {
 
 /// A `meta.k8s.io/v1` Table of objects, each with its revision. The list's own metadata is the caller's to fill in.
 pub fn table(kind: &Kind, objects: &[(&Object, u64)], include: IncludeObject, now: Timestamp) -> Value {
-    let rows: Vec<Value> =
-        objects.iter().map(|(object, revision)| row(kind, (object, *revision), include, now)).collect();
-    json!({
-        "kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": {}, "columnDefinitions": definitions(kind),
-        "rows": rows,
-    })
+    table_of(definitions(kind), objects.iter().map(|object| row(kind, *object, include, now)).collect())
+}
+
+/// `json!` would copy what it is given.
+fn table_of(definitions: Value, rows: Vec<Value>) -> Value {
+    let mut table = json!({ "kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": {} });
+    table["columnDefinitions"] = definitions;
+    table["rows"] = Value::Array(rows);
+    table
 }
 
 /// The columns of a Scale, whatever it is that is scaled.
@@ -148,11 +151,7 @@ const SCALE: &[Column] = &[
 pub fn of_scale((scale, revision): (&Object, u64), include: IncludeObject, now: Timestamp) -> Value {
     let value = scale.to_value();
     let cells = SCALE.iter().map(|column| column.cell(&value, now)).collect();
-    let definitions: Value = SCALE.iter().map(Column::definition).collect();
-    let rows = [row_of(cells, value, revision, include)];
-    json!({
-        "kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": {}, "columnDefinitions": definitions, "rows": rows,
-    })
+    table_of(SCALE.iter().map(Column::definition).collect(), vec![row_of(cells, value, revision, include)])
 }
 
 /// The definitions of a kind's columns, as a Table carries them.

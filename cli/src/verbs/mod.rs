@@ -101,7 +101,9 @@ fn show_as(name: &str, printing: &Printing, done: &str, object: &Value, dry_run:
 
 /// Several objects in one document.
 fn list_of(items: Vec<Value>) -> Value {
-    json!({ "apiVersion": "v1", "kind": "List", "metadata": {}, "items": items })
+    let mut list = json!({ "apiVersion": "v1", "kind": "List", "metadata": {} });
+    list["items"] = Value::Array(items); // `json!` would copy them.
+    list
 }
 
 /// What becomes of a name that nothing has.

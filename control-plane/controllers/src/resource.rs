@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use xebec_api::gateway::RouteKind;
-use xebec_api::kinds::{self, Kind};
+use xebec_api::kinds::{self, CORE_GROUP, Kind};
 use xebec_api::{cluster_policy, gateway};
 
 /// A resource: group and plural, as in the kind table or a definition.
@@ -26,13 +26,13 @@ impl Resource {
     /// PodDisruptionBudgets.
     pub const BUDGETS: Self = Self::new("policy", "poddisruptionbudgets");
     /// PersistentVolumeClaims.
-    pub const CLAIMS: Self = Self::new("", "persistentvolumeclaims");
+    pub const CLAIMS: Self = Self::new(CORE_GROUP, "persistentvolumeclaims");
     /// ClusterNetworkPolicies.
     pub const CLUSTER_POLICIES: Self = Self::new(cluster_policy::GROUP, "clusternetworkpolicies");
     /// ClusterRoles.
     pub const CLUSTER_ROLES: Self = Self::new("rbac.authorization.k8s.io", "clusterroles");
     /// ConfigMaps.
-    pub const CONFIG_MAPS: Self = Self::new("", "configmaps");
+    pub const CONFIG_MAPS: Self = Self::new(CORE_GROUP, "configmaps");
     /// CSIDrivers.
     pub const CSI_DRIVERS: Self = Self::new("storage.k8s.io", "csidrivers");
     /// CSINodes.
@@ -54,11 +54,11 @@ impl Resource {
     /// ReplicaSets.
     pub const REPLICA_SETS: Self = Self::new("apps", "replicasets");
     /// ReplicationControllers.
-    pub const REPLICATION_CONTROLLERS: Self = Self::new("", "replicationcontrollers");
+    pub const REPLICATION_CONTROLLERS: Self = Self::new(CORE_GROUP, "replicationcontrollers");
     /// ControllerRevisions.
     pub const CONTROLLER_REVISIONS: Self = Self::new("apps", "controllerrevisions");
     /// Endpoints.
-    pub const ENDPOINTS: Self = Self::new("", "endpoints");
+    pub const ENDPOINTS: Self = Self::new(CORE_GROUP, "endpoints");
     /// EndpointSlices.
     pub const ENDPOINT_SLICES: Self = Self::new("discovery.k8s.io", "endpointslices");
     /// FlowSchemas.
@@ -98,23 +98,23 @@ impl Resource {
     /// Leases.
     pub const LEASES: Self = Self::new("coordination.k8s.io", "leases");
     /// Namespaces.
-    pub const NAMESPACES: Self = Self::new("", "namespaces");
+    pub const NAMESPACES: Self = Self::new(CORE_GROUP, "namespaces");
     /// NetworkPolicies.
     pub const NETWORK_POLICIES: Self = Self::new("networking.k8s.io", "networkpolicies");
     /// Nodes.
-    pub const NODES: Self = Self::new("", "nodes");
+    pub const NODES: Self = Self::new(CORE_GROUP, "nodes");
     /// Pods.
-    pub const PODS: Self = Self::new("", "pods");
+    pub const PODS: Self = Self::new(CORE_GROUP, "pods");
     /// ResourceQuotas.
-    pub const RESOURCE_QUOTAS: Self = Self::new("", "resourcequotas");
+    pub const RESOURCE_QUOTAS: Self = Self::new(CORE_GROUP, "resourcequotas");
     /// Roles.
     pub const ROLES: Self = Self::new("rbac.authorization.k8s.io", "roles");
     /// RoleBindings.
     pub const ROLE_BINDINGS: Self = Self::new("rbac.authorization.k8s.io", "rolebindings");
     /// Secrets.
-    pub const SECRETS: Self = Self::new("", "secrets");
+    pub const SECRETS: Self = Self::new(CORE_GROUP, "secrets");
     /// ServiceAccounts.
-    pub const SERVICE_ACCOUNTS: Self = Self::new("", "serviceaccounts");
+    pub const SERVICE_ACCOUNTS: Self = Self::new(CORE_GROUP, "serviceaccounts");
     /// StatefulSets.
     pub const STATEFUL_SETS: Self = Self::new("apps", "statefulsets");
     /// ValidatingAdmissionPolicies.
@@ -126,9 +126,9 @@ impl Resource {
     /// ClusterTrustBundles.
     pub const TRUST_BUNDLES: Self = Self::new("certificates.k8s.io", "clustertrustbundles");
     /// Services.
-    pub const SERVICES: Self = Self::new("", "services");
+    pub const SERVICES: Self = Self::new(CORE_GROUP, "services");
     /// PersistentVolumes.
-    pub const VOLUMES: Self = Self::new("", "persistentvolumes");
+    pub const VOLUMES: Self = Self::new(CORE_GROUP, "persistentvolumes");
 
     const fn new(group: &'static str, plural: &'static str) -> Self {
         Self { group, plural }

@@ -5,6 +5,7 @@
 //! object: the watch cache does not see it.
 
 use bytes::Bytes;
+use xebec_api::kinds::CORE_GROUP;
 use xebec_api::{Kind, Scope as KindScope};
 
 const OBJECTS: &str = "/registry/";
@@ -63,7 +64,7 @@ pub fn parse(key: &[u8]) -> Option<ObjectKey<'_>> {
         [group, plural, namespace, name] => (*group, *plural, Some(*namespace), *name),
         _ => return None,
     };
-    let group = if group == "core" { "" } else { group };
+    let group = if group == "core" { CORE_GROUP } else { group };
     Some(ObjectKey { group, plural, namespace, name })
 }
 

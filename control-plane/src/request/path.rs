@@ -3,6 +3,7 @@
 //! Segments are decoded once and looked at only then; one that could mean another path (`..`, an encoded slash) is
 //! refused, so authorization and the registry see the same names.
 
+use xebec_api::kinds::CORE_GROUP;
 use xebec_api::{Catalogue, Kind, Status};
 
 /// Where a path leads.
@@ -125,7 +126,7 @@ fn parse_own(path: &str) -> Result<Route, Status> {
         ["openapi", "v3", "apis", group, v] => Route::OpenApi(version(group, v)),
         [".well-known", "openid-configuration"] => Route::OpenId(OpenId::Configuration),
         ["openid", "v1", "jwks"] => Route::OpenId(OpenId::Keys),
-        ["api", v, rest @ ..] => Route::Resource(own_address("", v, rest)?),
+        ["api", v, rest @ ..] => Route::Resource(own_address(CORE_GROUP, v, rest)?),
         ["apis", group, v, rest @ ..] if !group.is_empty() => Route::Resource(own_address(group, v, rest)?),
         _ => return Err(Status::no_such_resource()),
     })

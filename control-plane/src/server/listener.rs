@@ -173,14 +173,15 @@ impl Connection {
                 request.extensions_mut().insert(certificate.clone());
             }
             let (handler, elsewhere) = (handler.clone(), elsewhere.clone());
-            async move {
+            // It takes kilobytes, and hyper and tokio move it several times.
+            Box::pin(async move {
                 let answer = match elsewhere {
                     Some(requests) => node_threads::answer(handler, request, &requests).await,
                     None => handler.answer(request).await,
                 };
                 begun.answered();
                 Ok::<_, std::convert::Infallible>(answer)
-            }
+            })
         });
         let builder = http();
         let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
