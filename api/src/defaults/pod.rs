@@ -1,12 +1,11 @@
 //! Defaults of pods and of pod templates.
 
-use k8s_openapi::api::core::v1::PodSpec;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{container, volume};
 use crate::amounts;
 use crate::amounts::pod::{Sort, busiest, is_of_whole_pods};
+use crate::pod::decode_spec;
 use crate::value::{child, fill, items, text};
 
 /// How long a pod may take to end.
@@ -53,7 +52,7 @@ fn requests_of_the_whole(spec: &mut Value) {
         return;
     }
     // What does not decode is left to validation.
-    let Ok(typed) = PodSpec::deserialize(&*spec) else { return };
+    let Ok(typed) = decode_spec(spec) else { return };
     let mut requests = busiest(&typed, |container| Sort::Requests.of(container.resources.as_ref()));
     requests.retain(|name, _| matches!(name.as_str(), "cpu" | "memory"));
     for (name, limit) in limits.into_iter().filter(|(name, _)| is_of_whole_pods(name)) {

@@ -1,14 +1,12 @@
 //! What an object counts for, by the names that quotas use.
 
-use k8s_openapi::api::core::v1::Pod;
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::Kind;
 use crate::amounts::pod::{Sort, taken};
 use crate::amounts::{self, Amounts};
 use crate::devices::MOST_DEVICES;
-use crate::pod::Phase;
+use crate::pod::{Phase, decode};
 use crate::quantity::Quantity;
 use crate::value::{list, number, text};
 
@@ -44,7 +42,7 @@ fn pod(pod: &Value, used: &mut Amounts) {
     }
     used.insert("pods".to_owned(), one());
     // A pod that does not decode is refused before it is counted.
-    let pod = Pod::deserialize(pod).unwrap_or_default();
+    let pod = decode(pod).unwrap_or_default();
     for (name, amount) in taken(&pod, Sort::Requests) {
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") || name.starts_with("hugepages-") {
             used.insert(name.clone(), amount);

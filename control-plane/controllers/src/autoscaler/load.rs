@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use k8s_openapi::api::autoscaling::v2::{MetricSpec, MetricTarget};
-use k8s_openapi::api::core::v1::PodSpec;
+use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -289,9 +289,26 @@ impl Load<'_> {
     }
 }
 
+/// A pod, as far as its requests.
 #[derive(Deserialize)]
 struct Pod {
     spec: PodSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodSpec {
+    resources: Option<ResourceRequirements>,
+    init_containers: Option<Vec<Container>>,
+    containers: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Container {
+    name: String,
+    restart_policy: Option<String>,
+    resources: Option<ResourceRequirements>,
 }
 
 /// Whether what a pod was measured to use may be due to its start: it has never been ready, or was measured before it was.
