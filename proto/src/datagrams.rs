@@ -1,4 +1,6 @@
 //! Many datagrams by one system call. Where they are small, the call and the waking of the other end cost more than all else.
+//!
+//! Nothing here is generic: it would be compiled with the agent, for size.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::SocketAddr;
@@ -25,7 +27,7 @@ impl Inbox {
     }
 
     /// Takes those that have come, in place of the last ones. A socket that blocks waits for the first.
-    pub fn receive(&mut self, socket: &impl AsFd) -> io::Result<()> {
+    pub fn receive(&mut self, socket: &dyn AsFd) -> io::Result<()> {
         self.received.clear();
         let largest = self.bytes.len() / MOST;
         let mut rooms: Vec<_> = self.bytes.chunks_mut(largest).map(|room| [IoSliceMut::new(room)]).collect();
@@ -48,7 +50,7 @@ fn address(address: &SockaddrStorage) -> Option<SocketAddr> {
 }
 
 /// Sends the first of these and as many more as can be, and says how many that were. An error is that of the first.
-pub fn send(socket: &impl AsFd, datagrams: &[(SocketAddr, Vec<u8>)]) -> io::Result<usize> {
+pub fn send(socket: &dyn AsFd, datagrams: &[(SocketAddr, Vec<u8>)]) -> io::Result<usize> {
     let parts =
         datagrams.iter().map(|(to, bytes)| (to.as_any(), [IoSlice::new(bytes)], SendAncillaryBuffer::default()));
     let mut parts: Vec<_> = parts.collect();

@@ -1,25 +1,32 @@
 //! Headers that concern one connection. Whoever passes a request or an answer on to somebody else leaves them behind.
 
-use http::header::{CONNECTION, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, TE, TRANSFER_ENCODING, UPGRADE};
+use http::header::CONNECTION;
 use http::{HeaderMap, HeaderName};
 
 /// `Trailer` is none of them: it announces what comes after the body, and that is passed on too.
-const OF_ONE_CONNECTION: [HeaderName; 9] = [
-    CONNECTION,
-    HeaderName::from_static("http2-settings"),
-    HeaderName::from_static("keep-alive"),
-    PROXY_AUTHENTICATE,
-    PROXY_AUTHORIZATION,
-    HeaderName::from_static("proxy-connection"),
-    TE,
-    TRANSFER_ENCODING,
-    UPGRADE,
-];
+fn is_of_one_connection(name: &HeaderName) -> bool {
+    matches!(
+        name.as_str(),
+        "connection"
+            | "http2-settings"
+            | "keep-alive"
+            | "proxy-authenticate"
+            | "proxy-authorization"
+            | "proxy-connection"
+            | "te"
+            | "transfer-encoding"
+            | "upgrade"
+    )
+}
 
 /// Drops them, and those that `Connection` names.
 pub fn drop_of_one_connection(headers: &mut HeaderMap) {
-    let named: Vec<HeaderName> = words(headers, CONNECTION).filter_map(|word| word.parse().ok()).collect();
-    for name in named.into_iter().chain(OF_ONE_CONNECTION) {
+    // Looking at the names that are there takes less than looking up all that might be.
+    let mut names: Vec<HeaderName> = headers.keys().filter(|name| is_of_one_connection(name)).cloned().collect();
+    if names.contains(&CONNECTION) {
+        names.extend(words(headers, CONNECTION).filter_map(|word| word.parse().ok()));
+    }
+    for name in names {
         headers.remove(name);
     }
 }

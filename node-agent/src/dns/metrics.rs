@@ -53,10 +53,10 @@ pub(crate) struct Metrics(Mutex<Counts>);
 
 #[derive(Debug)]
 struct Counts {
-    /// By protocol, family and type.
-    requests: BTreeMap<[&'static str; 3], u64>,
-    /// By code.
-    responses: BTreeMap<&'static str, u64>,
+    /// By protocol, family and the place in [`TYPES`].
+    requests: BTreeMap<(Transport, u8, Option<usize>), u64>,
+    /// By code; the last are all others.
+    responses: [u64; CODES.len() + 1],
     times: Histogram,
     /// Looked for among the replies that came lately, and how many of them were there: with an answer, and without.
     cache_requests: u64,
@@ -70,7 +70,7 @@ impl Default for Counts {
         let bounds = (0..16).map(|power| Duration::from_micros(250 << power)).collect();
         Counts {
             requests: BTreeMap::new(),
-            responses: BTreeMap::new(),
+            responses: Default::default(),
             times: Histogram::of(bounds),
             cache_requests: 0,
             cache_hits: [0; 2],
@@ -82,16 +82,12 @@ impl Default for Counts {
 impl Metrics {
     /// A question has its answer, after so long.
     pub(super) fn answered(&self, asked: &QueryInfo, reply: Option<&[u8]>, time: Duration) {
-        let protocol = match asked.transport {
-            Transport::Udp => "udp",
-            Transport::Tcp => "tcp",
-        };
-        let family = if asked.client.is_ipv4() { "1" } else { "2" };
-        let kind = if TYPES.contains(&asked.kind) { asked.kind.into() } else { "other" };
-        let code = reply.and_then(|reply| CODES.get(usize::from(reply.get(3)? & 0x0f))).copied();
+        let family = if asked.client.is_ipv4() { 1 } else { 2 };
+        let kind = TYPES.iter().position(|kind| *kind == asked.kind);
+        let code = reply.and_then(|reply| reply.get(3)).map_or(CODES.len(), |flags| usize::from(flags & 0x0f));
         let mut counts = self.lock();
-        *counts.requests.entry([protocol, family, kind]).or_default() += 1;
-        *counts.responses.entry(code.unwrap_or("other")).or_default() += 1;
+        *counts.requests.entry((asked.transport, family, kind)).or_default() += 1;
+        counts.responses[code.min(CODES.len())] += 1;
         counts.times.add(time);
     }
 
@@ -121,12 +117,17 @@ impl fmt::Display for Metrics {
         let counts = self.lock();
         let name = "coredns_dns_requests_total";
         head(f, name, "DNS requests by protocol, family (1: IPv4, 2: IPv6) and type.", "counter")?;
-        for ([protocol, family, kind], count) in &counts.requests {
+        for ((transport, family, kind), count) in &counts.requests {
+            let protocol = match transport {
+                Transport::Udp => "udp",
+                Transport::Tcp => "tcp",
+            };
+            let kind = kind.map_or("other", |place| TYPES[place].into());
             writeln!(f, "{name}{{{SERVER},proto=\"{protocol}\",family=\"{family}\",type=\"{kind}\"}} {count}")?;
         }
         let name = "coredns_dns_responses_total";
         head(f, name, "DNS responses by code.", "counter")?;
-        for (code, count) in &counts.responses {
+        for (code, count) in CODES.iter().chain(&["other"]).zip(counts.responses).filter(|(_, count)| *count > 0) {
             writeln!(f, "{name}{{{SERVER},rcode=\"{code}\",plugin=\"\"}} {count}")?;
         }
         let name = "coredns_dns_request_duration_seconds";

@@ -24,7 +24,7 @@ pub use resolvers::{Resolvers, resolv_conf};
 pub use server::NameServer;
 
 /// How a message travels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Transport {
     Udp,
     Tcp,

@@ -57,7 +57,7 @@ impl Exchange {
             Ok(onward) => {
                 let rule = (onward.found.route.clone(), onward.found.filters.clone());
                 hsts = self.hsts(&onward);
-                (Some(rule), self.pass(parts, body, onward).await)
+                (Some(rule), self.pass(parts, body, &onward).await)
             }
         };
         let mut answer = answer.unwrap_or_else(|refusal| refusal.answer());
@@ -104,7 +104,7 @@ impl Exchange {
         self,
         mut parts: Parts,
         mut body: Upload,
-        onward: RoutedRequest,
+        onward: &RoutedRequest,
     ) -> Result<Response<Download>, Refusal> {
         onward.asked.admit(&parts, self.client, &self.shared.table.load(), &onward.found)?;
         if let Some(answer) = onward.settle(&parts, self.client)? {

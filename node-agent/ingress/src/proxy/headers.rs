@@ -13,19 +13,18 @@ const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Makes a client's headers ready for a pod, which speaks HTTP/2 or not.
 pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Authority, is_http2: bool) {
-    let takes_trailers = words(headers, TE).any(|word| word.eq_ignore_ascii_case("trailers"));
+    let takes_trailers = is_http2 && words(headers, TE).any(|word| word.eq_ignore_ascii_case("trailers"));
     drop_of_one_connection(headers);
-    // This proxy answers an expectation as it takes the body.
-    headers.remove(EXPECT);
     let is_forwarded = |name: &HeaderName| client.is_forwarded && name.as_str().starts_with("x-forwarded-");
-    let claims = headers.keys().filter(|name| is_claim(name) && !is_forwarded(name));
-    let claims: Vec<HeaderName> = claims.cloned().collect();
-    for name in claims {
+    // This proxy answers an expectation as it takes the body, and tells the host anew.
+    let stays_behind = |name: &HeaderName| name == EXPECT || name == HOST || (is_claim(name) && !is_forwarded(name));
+    let names: Vec<HeaderName> = headers.keys().filter(|name| stays_behind(name)).cloned().collect();
+    for name in names {
         headers.remove(name);
     }
     join_cookies(headers);
     // gRPC wants to hear it.
-    if takes_trailers && is_http2 {
+    if takes_trailers {
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
     let scheme = HeaderValue::from_static(if client.is_secure { "https" } else { "http" });
@@ -41,7 +40,6 @@ pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Author
         // HTTP/2 has the host in the request's target.
         (HOST, host.filter(|_| !is_http2)),
     ];
-    headers.remove(HOST);
     for (name, value) in told.into_iter().filter_map(|(name, value)| Some((name, value?))) {
         headers.insert(name, value);
     }
@@ -80,9 +78,10 @@ pub(super) fn back(headers: &mut HeaderMap, length: Option<u64>) {
 
 /// The protocol that a client wants its connection to change to. Not to HTTP/2: requests in there would pass by all rules.
 pub(super) fn upgrade(headers: &HeaderMap) -> Option<HeaderValue> {
+    let protocol = headers.get(UPGRADE)?;
     let is_wanted = words(headers, CONNECTION).any(|word| word.eq_ignore_ascii_case("upgrade"));
     let is_http2 = words(headers, UPGRADE).any(|word| word.to_ascii_lowercase().starts_with("h2"));
-    headers.get(UPGRADE).filter(|_| is_wanted && !is_http2).cloned()
+    (is_wanted && !is_http2).then(|| protocol.clone())
 }
 
 /// Asks for the change, or agrees to it.

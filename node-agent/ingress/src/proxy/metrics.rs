@@ -43,8 +43,7 @@ pub(super) struct Metrics(Mutex<BTreeMap<Owner, Counts>>);
 impl Metrics {
     /// A request for the owner of a rule, if any, was answered after `time`.
     pub(super) fn count(&self, owner: Option<&Owner>, status: StatusCode, time: Duration) {
-        let nobody = Owner::ingress(&Name::default());
-        let owner = owner.unwrap_or(&nobody);
+        let Some(owner) = owner else { return self.count(Some(&Owner::ingress(&Name::default())), status, time) };
         let mut all = self.all();
         match all.get_mut(owner) {
             Some(counts) => counts.add(status, time),
