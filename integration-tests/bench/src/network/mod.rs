@@ -82,6 +82,7 @@ impl Plan {
 /// Runs the plan: prints as it goes, and tables at the end. Gives how many demands are not met. Without rivals ours run alone, but for the
 /// veth and nginx. The runtime needs several threads.
 pub async fn compare(plan: &Plan, artifacts: Artifacts, rivals: Option<&Rivals>) -> Result<usize> {
+    rivals::require_nginx()?;
     let mut cluster = Cluster::prepare(plans::network(), artifacts)?;
     let played = play(plan, &mut cluster, rivals).await;
     cluster.leave(&|said| eprintln!("{said}"));

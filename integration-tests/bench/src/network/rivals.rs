@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use xebec_integration_tests::hosts::Host;
 use xebec_integration_tests::process::Process;
@@ -16,6 +16,12 @@ pub(super) const SECURE: u16 = 9443;
 pub(super) const SIZE: usize = 1024;
 const NGINX: &str = "/usr/sbin/nginx";
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// nginx is needed last, so its absence is told before anything is measured.
+pub(super) fn require_nginx() -> Result<()> {
+    ensure!(Path::new(NGINX).exists(), "{NGINX} is missing: apt-get install nginx");
+    Ok(())
+}
 
 /// Programs that are compared with ours.
 #[derive(Clone, Debug)]
