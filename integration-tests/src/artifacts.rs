@@ -18,6 +18,9 @@ pub enum Profile {
     Release,
 }
 
+/// What optimised builds are compiled with beyond their profile, from the workspace's root.
+pub const RELEASE_SETTINGS: &str = ".cargo/release.toml";
+
 /// The files that were built.
 #[derive(Clone, Debug)]
 pub struct Artifacts {
@@ -41,8 +44,10 @@ pub fn till(profile: Profile) -> Result<PathBuf> {
 
 /// Builds `xebec` alone; one to try without the allocator that busy masters need, whose build takes longer than all else.
 pub fn xebec(profile: Profile) -> Result<PathBuf> {
-    let build = ["build", "--workspace", "--bin", "xebec"];
-    if profile == Profile::Dev { to_try("xebec", &build) } else { cargo(profile, &build, features(profile)) }
+    match profile {
+        Profile::Dev => to_try("xebec", &["build", "--workspace", "--bin", "xebec"]),
+        Profile::Release => released(None),
+    }
 }
 
 /// Builds a program that only tests run. Where continuous integration has built all tests, it is there already.
@@ -95,7 +100,7 @@ pub fn released_by(mut zigbuild: Command, target: &str) -> Result<PathBuf> {
     // cargo's default, which zigbuild changes. The hashes in `cli/link-order.ld` depend on it.
     let default = "--config=target-applies-to-host=true";
     let arguments = ["zigbuild", default, "--package", "xebec", "--bin", "xebec", "--target", target];
-    one(make(zigbuild, Profile::Release, &arguments, &[])?)
+    one(make(zigbuild, Profile::Release, &arguments, &["--config", RELEASE_SETTINGS])?)
 }
 
 /// The same with its symbols. The linker writes to `map` where it has put each function.
@@ -107,7 +112,8 @@ pub fn released_with_map(target: &str, map: &Path) -> Result<PathBuf> {
 
 /// Builds a program of this workspace.
 fn cargo(profile: Profile, arguments: &[&str], rest: &[&str]) -> Result<PathBuf> {
-    one(make(here(), profile, arguments, rest)?)
+    let settings: &[&str] = if profile == Profile::Release { &["--config", RELEASE_SETTINGS] } else { &[] };
+    one(make(here(), profile, arguments, &[settings, rest].concat())?)
 }
 
 fn here() -> Command {
@@ -169,6 +175,21 @@ pub fn workspace() -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// No other test is optimised, and another compiler may not know the passes that are named.
+    #[test]
+    fn the_compiler_takes_the_settings_of_a_release() {
+        let folder = workspace().join("target/release-settings");
+        std::fs::create_dir_all(folder.join("src")).unwrap();
+        let write = |name: &str, text: &str| std::fs::write(folder.join(name), text).unwrap();
+        write("Cargo.toml", "[workspace]\n[package]\nname = 'sum'\nedition = '2024'");
+        write("src/main.rs", "fn main() { print!(\"{}\", (1..=std::hint::black_box(100)).sum::<u32>()) }");
+        let place = folder.display();
+        let (manifest, target) =
+            (format!("--manifest-path={place}/Cargo.toml"), format!("--target-dir={place}/target"));
+        let program = cargo(Profile::Release, &["build", &manifest, &target], &[]).unwrap();
+        assert_eq!(Command::new(program).output().unwrap().stdout, b"5050");
+    }
 
     #[test]
     fn executables_are_taken_from_cargos_messages() {

@@ -10,17 +10,18 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use xebec_integration_tests::artifacts::{self, Artifacts, workspace};
+use xebec_integration_tests::artifacts::{self, Artifacts, RELEASE_SETTINGS, workspace};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::{plans, wait};
 
+use crate::checksum::sha256;
+use crate::setup;
 use crate::up::signals::Signals;
-use crate::{package, setup};
 
 const SCRIPT: &str = "cli/link-order.ld";
 const TARGET: &str = "x86_64-unknown-linux-gnu";
-/// What decides the hashes in the names of functions.
-const SETTINGS: [&str; 3] = ["Cargo.lock", "Cargo.toml", "rust-toolchain.toml"];
+/// What decides which functions there are, and the hashes in their names.
+const SETTINGS: [&str; 4] = ["Cargo.lock", "Cargo.toml", RELEASE_SETTINGS, "rust-toolchain.toml"];
 /// What an agent does again and again has been done after this.
 const REST: Duration = Duration::from_secs(65);
 /// Many nodes have such a file, and read it at their start.
@@ -52,7 +53,7 @@ pub(crate) fn warn_if_old() -> Result<()> {
 
 fn heading() -> Result<String> {
     let settings = SETTINGS.iter().map(|file| read(&workspace().join(file))).collect::<Result<String>>()?;
-    let sum = package::sum(settings.as_bytes());
+    let sum = sha256(settings.as_bytes());
     Ok(format!("/* Written by `cargo xtask link-order` (docs/nodes.md#memory) for the settings {sum} */\n"))
 }
 

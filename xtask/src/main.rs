@@ -4,6 +4,7 @@
 
 mod bench;
 mod cargo;
+mod checksum;
 mod codegen;
 mod compatibility;
 mod conformance;

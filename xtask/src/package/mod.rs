@@ -15,10 +15,10 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use sha2::{Digest, Sha256};
 use xebec_integration_tests::artifacts::{host_target, released, workspace};
 use xebec_integration_tests::command;
 
+use crate::checksum::sha256;
 use crate::link_order;
 use needs::Needs;
 use platform::Platform;
@@ -58,7 +58,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let program = recipe.build()?;
         let speaker = speaker.get_or_insert_with(|| program.clone());
         for (name, bytes) in pack(recipe.platform, &program, speaker, &folder)? {
-            sums += &format!("{}  {name}\n", sum(&bytes));
+            sums += &format!("{}  {name}\n", sha256(&bytes));
             let path = folder.join(name);
             write(&path, &bytes)?;
             tell(&path);
@@ -93,10 +93,6 @@ fn write(path: &Path, bytes: &[u8]) -> Result<()> {
 
 fn tell(path: &Path) {
     eprintln!("{}", path.display());
-}
-
-pub(crate) fn sum(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Seconds since 1970 of the commit, which all files get.
