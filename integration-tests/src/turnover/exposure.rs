@@ -83,6 +83,8 @@ impl Exposure {
                 Ok(())
             })
         })?;
+        // A proxy answers before its probe has said so, and a rollout replaces all pods at once that are not ready.
+        self.client.run(&[&["rollout", "status", "--timeout=240s"], &PROXY[..]].concat())?;
         Ok(addresses)
     }
 
