@@ -215,6 +215,16 @@ fn ready(uid: &str, stage: &Stage) -> bool {
     conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
+/// Waits for a counter of the kernel, which tells nobody when it changes.
+async fn until_counted(what: &str, is_reached: impl Fn() -> bool) {
+    let reached = async {
+        while !is_reached() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), reached).await.expect(what);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn real_pod_starts_logs_runs_commands_and_stops() {
     let Some(machine) = Machine::start("basics").await else { return };
@@ -237,9 +247,10 @@ async fn real_pod_starts_logs_runs_commands_and_stops() {
     let usage = stage.node.cgroups.usage(&stage.node.cgroups.pod("basics")).expect("its cgroup is found");
     assert!(usage.memory_bytes > 0);
     let container = stage.node.cgroups.containers_of("basics").remove(0);
-    let known = stage.node.cgroups.usage(&container).expect("it is found too").more;
-    let details = stage.node.cgroups.details(&container, known);
-    assert!(details.cpu_periods > 0 && details.memory_usage_bytes > 0, "its CPU is limited: {details:?}");
+    let known = || stage.node.cgroups.usage(&container).expect("it is found too").more;
+    let details = || stage.node.cgroups.details(&container, known());
+    assert!(details().memory_usage_bytes > 0);
+    until_counted("a period of its limited CPU ends", || details().cpu_periods > 0).await;
     let (text, code) =
         exec(&stage, "basics", "hostname; id -u; cat /etc/hosts; echo x > /scratch/f; echo y > /fast/f; exit 7").await;
     assert_eq!(code, Some(7), "{text}");
@@ -443,8 +454,8 @@ async fn real_container_is_resized_while_it_runs() {
     let Some(machine) = Machine::start("resize").await else { return };
     let mut stage = machine.stage().await;
     let of = |cpu: &str, memory: &str| {
-        // It holds 40 MB of memory.
-        let mut container = shell("x=$(head -c 40000000 /dev/zero | tr '\\0' x); sleep 1000");
+        // It holds 40 MB of memory. The shell would become its last command, and so free them.
+        let mut container = shell("x=$(head -c 40000000 /dev/zero | tr '\\0' x); sleep 1000; true");
         container["resources"] = json!({"requests": {"cpu": "10m"}, "limits": {"cpu": cpu, "memory": memory}});
         pod("resize", &json!({"containers": [container]}))
     };
@@ -465,12 +476,7 @@ async fn real_container_is_resized_while_it_runs() {
     assert_eq!(kernel_limits(&cgroup), ("314572800".to_owned(), "25000".to_owned()));
 
     let usage = || stage.node.cgroups.usage(&cgroup).unwrap().memory_bytes;
-    let full = async {
-        while usage() < 40_000_000 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), full).await.expect("it fills its memory");
+    until_counted("it fills its memory", || usage() >= 40_000_000).await;
     stage.assign(&of("250m", "16Mi")).await;
     let refused = |_: &_| {
         let conditions = stage.status("resize").conditions.unwrap();
