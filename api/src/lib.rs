@@ -56,6 +56,7 @@ mod release;
 pub mod scale;
 pub mod scheduler_profiles;
 pub mod schema;
+pub mod security_settings;
 pub mod selectors;
 pub mod service;
 pub mod service_cidr;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 use xebec_api::family::Family;
+use xebec_api::security_settings::{self, Protection};
 use xebec_api::validation::priority_class::SYSTEM;
 use xebec_api::value::list;
 use xebec_controllers::ingress;
@@ -16,6 +17,8 @@ use crate::fairness::defaults as fairness;
 /// The masters' Service, and what says where it leads.
 pub(super) const KUBERNETES: &str = "kubernetes";
 const NAMESPACES: [&str; 4] = ["default", "kube-system", "kube-public", "kube-node-lease"];
+/// An annotation that `kube-system` gets only at its creation, so it distinguishes new clusters from upgraded ones.
+const SECURITY_DEFAULTS: &str = "xebec.dev/security-defaults";
 /// Says who keeps an EndpointSlice.
 pub(super) const MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
 /// We do.
@@ -142,7 +145,20 @@ pub(super) fn with_second_range(mut present: Value, wanted: &Value) -> Option<Va
 }
 
 fn namespace(name: &str) -> Value {
-    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    let mut namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+    if name == security_settings::NAMESPACE {
+        namespace["metadata"]["annotations"] = json!({SECURITY_DEFAULTS: security_settings::ENFORCE});
+    }
+    namespace
+}
+
+/// The security settings of a cluster that has none, given its namespace `kube-system`.
+pub(super) fn security_settings(kube_system: &Value) -> Value {
+    let is_new_cluster = kube_system["metadata"]["annotations"][SECURITY_DEFAULTS] == security_settings::ENFORCE;
+    let mode = if is_new_cluster { security_settings::ENFORCE } else { security_settings::WARN };
+    let data = BTreeMap::from(Protection::ALL.map(|protection| (protection.key(), mode)));
+    let metadata = json!({"name": security_settings::NAME, "namespace": security_settings::NAMESPACE});
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
 }
 
 /// As whom the proxy for Ingresses acts.
@@ -198,6 +214,16 @@ pub(super) fn name_server(address: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn protections_are_enforced_in_new_clusters_and_warn_in_upgraded_ones() {
+        let enforced = |kube_system: &Value| {
+            let settings = security_settings(kube_system);
+            Protection::ALL.into_iter().filter(|protection| protection.is_enforced(Some(&settings))).count()
+        };
+        assert_eq!(enforced(&namespace("kube-system")), Protection::ALL.len());
+        assert_eq!(enforced(&json!({"metadata": {"name": "kube-system"}})), 0);
+    }
 
     #[test]
     fn every_default_is_a_valid_object() {

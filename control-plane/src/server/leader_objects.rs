@@ -11,8 +11,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use xebec_api::kinds::{self, ENDPOINT_SLICE};
-use xebec_api::{Kind, Reason, Status};
+use xebec_api::kinds::{self, ENDPOINT_SLICE, NAMESPACE};
+use xebec_api::{Kind, Reason, Status, security_settings};
 use xebec_store::Leadership;
 
 use super::default_objects;
@@ -76,6 +76,7 @@ impl LeaderObjects {
         if !self.is_reviewed() {
             self.review().await?;
         }
+        self.ensure_security_settings().await?;
         let authentication = self.authentication.borrow_and_update().clone();
         self.put(authentication).await?;
         let masters = self.addresses.locate(masters).await;
@@ -102,6 +103,12 @@ impl LeaderObjects {
         }
         self.reviewed = reviewed;
         Ok(())
+    }
+
+    async fn ensure_security_settings(&self) -> Result<(), Status> {
+        let kube_system = self.registry.cache().get(&NAMESPACE, None, security_settings::NAMESPACE);
+        let kube_system = kube_system.ok_or_else(|| Status::internal("namespace kube-system is not cached yet"))?;
+        self.ensure_one(default_objects::security_settings(&kube_system.to_value())).await
     }
 
     /// Where the `kubernetes` Service leads. While a name server is silent, what there is stays.
