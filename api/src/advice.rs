@@ -43,7 +43,11 @@ pub fn of(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<String> {
     labels(spec, &path, &mut said);
     for field in ["initContainers", "containers"] {
         for (index, container) in list(spec, &format!("/{field}")).iter().enumerate() {
-            of_container(container, &path.child(field).index(index), &mut said);
+            let path = path.child(field).index(index);
+            of_container(container, &path, &mut said);
+            if spec["hostNetwork"] != true {
+                said.extend(network::reserved_ports_in(container, "hostPort", &path));
+            }
         }
     }
     volumes(spec, &path.child("volumes"), &mut said);

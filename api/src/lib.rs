@@ -52,6 +52,7 @@ pub mod qos;
 pub mod quantity;
 pub mod quota;
 mod release;
+pub mod reserved_ports;
 
 pub mod scale;
 pub mod scheduler_profiles;

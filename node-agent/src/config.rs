@@ -125,7 +125,7 @@ impl Default for AgentConfig {
             show_logs: false,
             log_rotation: Rotation::default(),
             kubelet_dir: None,
-            kubelet_port: 10250,
+            kubelet_port: xebec_api::reserved_ports::KUBELET,
             labels: BTreeMap::new(),
             taints: Vec::new(),
             max_pods: 250,

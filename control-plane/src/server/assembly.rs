@@ -258,8 +258,9 @@ impl Assembly<'_> {
         (webhooks, conversions): (Webhooks, Arc<Conversions>),
     ) -> Registry {
         let mut admission = admission::plugins(self.cache, self.config.unreachable_toleration);
-        let own: [Arc<dyn Admission>; 5] = [
+        let own: [Arc<dyn Admission>; 6] = [
             Arc::new(NodeRestriction::new(self.cache.clone())),
+            Arc::new(admission::ExternalIps::new(self.cache.clone(), authorizer.clone())),
             Arc::new(CertificateSigners::new(authorizer.clone())),
             Arc::new(TrustBundleSigners::new(authorizer.clone())),
             Arc::new(PodCertificates::new(self.cache.clone(), authorizer.clone())),
@@ -314,6 +315,10 @@ impl Assembly<'_> {
             registry: registry.clone(),
             leadership: self.store.leadership(),
             masters: self.masters.clone(),
+            raft_ports: Box::new({
+                let store = self.store.clone();
+                move || super::view::raft_ports(&store.status())
+            }),
             addresses: MasterAddresses::new(self.file.services().first_family()),
             kubernetes_address,
             name_server_address,

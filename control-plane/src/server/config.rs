@@ -17,7 +17,7 @@ use crate::cache::Limits;
 use crate::cluster::snapshots::SnapshotConfig;
 
 /// The port of the Raft peers.
-pub const PEER_PORT: u16 = 6444;
+pub const PEER_PORT: u16 = xebec_api::reserved_ports::RAFT;
 
 /// A running cluster to join, and the invitation.
 #[derive(Clone, Debug)]

@@ -1,10 +1,11 @@
 //! The objects of [`super::leader_objects`], as plain values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use serde_json::{Value, json};
 use xebec_api::family::Family;
+use xebec_api::reserved_ports::{RAFT, RAFT_PORTS_ANNOTATION};
 use xebec_api::security_settings::{self, Protection};
 use xebec_api::validation::priority_class::SYSTEM;
 use xebec_api::value::list;
@@ -85,6 +86,15 @@ impl Masters {
         }
         endpoints
     }
+}
+
+/// The masters' slice with the Raft ports that are not the default, so that nodes and controllers keep Services off them.
+pub(super) fn with_raft_ports(mut slice: Value, ports: &BTreeSet<u16>) -> Value {
+    let others: Vec<String> = ports.iter().filter(|port| **port != RAFT).map(u16::to_string).collect();
+    if !others.is_empty() {
+        slice["metadata"]["annotations"] = json!({RAFT_PORTS_ANNOTATION: others.join(",")});
+    }
+    slice
 }
 
 fn https(port: u16) -> Value {

@@ -6,12 +6,14 @@
 //! looks at everything, unless nothing can have changed, at the start of a leadership, when the masters or the authorities change, and
 //! from time to time.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use xebec_api::kinds::{self, ENDPOINT_SLICE, NAMESPACE};
+use xebec_api::reserved_ports::RAFT_PORTS_ANNOTATION;
 use xebec_api::{Kind, Reason, Status, security_settings};
 use xebec_store::Leadership;
 
@@ -32,6 +34,7 @@ pub(super) struct LeaderObjects {
     pub(super) registry: Registry,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) masters: watch::Receiver<Vec<String>>,
+    pub(super) raft_ports: Box<dyn Fn() -> BTreeSet<u16> + Send + Sync>,
     pub(super) addresses: MasterAddresses,
     pub(super) kubernetes_address: String,
     /// Where pods resolve names.
@@ -122,7 +125,7 @@ impl LeaderObjects {
         self.put(endpoints).await?;
         let slices = default_objects::Masters::at(&masters.masters).slices(self.addresses.family);
         for slice in &slices {
-            self.put(slice.clone()).await?;
+            self.put(default_objects::with_raft_ports(slice.clone(), &(self.raft_ports)())).await?;
         }
         self.remove_other_slices(&slices).await
     }
@@ -175,8 +178,9 @@ impl LeaderObjects {
             return self.create(&target, object).await;
         };
         let present = present.to_value();
-        if ["endpoints", "subsets", "ports", "addressType", "data"].iter().all(|field| present[field] == object[field])
-        {
+        let fields = ["endpoints", "subsets", "ports", "addressType", "data"];
+        let raft_ports = |object: &Value| object["metadata"]["annotations"][RAFT_PORTS_ANNOTATION].clone();
+        if fields.iter().all(|field| present[field] == object[field]) && raft_ports(&present) == raft_ports(&object) {
             return Ok(());
         }
         let (cx, options) = (RequestContext::of_masters(), WriteOptions::by(FIELD_MANAGER));
@@ -219,6 +223,7 @@ mod tests {
             registry: fixture.registry.clone(),
             leadership: watch::Sender::new(nobody).subscribe(),
             masters: watch::Sender::new(Vec::new()).subscribe(),
+            raft_ports: Box::new(|| [6444, 7444].into()),
             addresses: MasterAddresses::new(Family::V4),
             kubernetes_address: "10.43.0.1".into(),
             name_server_address: "10.43.0.10".into(),
@@ -242,6 +247,22 @@ mod tests {
         assert!(!leader.is_reviewed());
         leader.review().await.unwrap();
         assert!(fixture.cache.get(role.kind, None, "view").is_some());
+    }
+
+    #[tokio::test]
+    async fn the_masters_slice_follows_their_raft_ports() {
+        let fixture = Fixture::new().await;
+        let masters = ResolvedMasters { masters: vec!["192.0.2.1:6443".into()], is_partial: false };
+        let published = || {
+            let slice = fixture.cache.get(&ENDPOINT_SLICE, Some("default"), "kubernetes").unwrap();
+            xebec_api::reserved_ports::raft_ports(slice.object.meta())
+        };
+        let mut leader = leader(&fixture);
+        leader.ensure_endpoints(&masters).await.unwrap();
+        assert_eq!(published(), [6444, 7444].into());
+        leader.raft_ports = Box::new(|| [6444].into());
+        leader.ensure_endpoints(&masters).await.unwrap();
+        assert_eq!(published(), [6444].into());
     }
 
     /// The address that the name server gets, where another Service has `taken`.

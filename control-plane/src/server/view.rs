@@ -1,11 +1,13 @@
 //! What this master knows of the cluster's shape: the masters' addresses as they change, and the facts that joiners are told.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use xebec_api::kinds::NODE;
+use xebec_proto::endpoint::Endpoint;
 use xebec_proto::ticks::every;
 use xebec_store::{Store, StoreStatus};
 
@@ -25,6 +27,12 @@ pub(super) fn masters(status: &StoreStatus) -> Vec<String> {
     let mut addresses: Vec<String> = status.members.iter().map(|member| member.member.api_address.clone()).collect();
     addresses.sort();
     addresses
+}
+
+/// The ports at which masters listen for each other.
+pub(super) fn raft_ports(status: &StoreStatus) -> BTreeSet<u16> {
+    let peers = status.members.iter().filter_map(|member| member.member.peer_address.parse::<Endpoint>().ok());
+    peers.map(|peer| peer.port()).collect()
 }
 
 /// `host:port` of the other masters' APIs.

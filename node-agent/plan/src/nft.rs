@@ -27,6 +27,7 @@
 mod element;
 mod hints;
 mod host_port;
+mod reserved;
 mod rules;
 mod ruleset;
 mod service;
@@ -39,6 +40,7 @@ mod words;
 pub use element::{Balancer, Destination, Element};
 pub use hints::{Audience, Hint, Topology};
 pub use host_port::{HostPort, HostPorts};
+pub use reserved::{Machines, ReservedPorts};
 pub use rules::Rules;
 pub use ruleset::{Networks, base};
 pub use service::{Claim, Endpoint, Port, PortKey, Protocol, Service, ServiceName};

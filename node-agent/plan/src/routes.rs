@@ -21,7 +21,7 @@ pub const OVERLAY_DEVICE: &str = "xebec-vx";
 /// Its VXLAN network identifier.
 pub const OVERLAY_ID: u32 = 7862;
 /// Its UDP port.
-pub const OVERLAY_PORT: u16 = 8472;
+pub const OVERLAY_PORT: u16 = xebec_api::reserved_ports::OVERLAY;
 /// The gateway that every pod sees. It exists on no device: a static neighbour entry in the pod gives it a MAC.
 pub const GATEWAY: Ipv4Addr = Ipv4Addr::new(169, 254, 1, 1);
 /// The same of IPv6.

@@ -15,7 +15,7 @@ use super::page::{Page, response};
 use super::sysctl;
 
 /// Where balancers ask kube-proxy.
-const NODE: u16 = 10256;
+const NODE: u16 = xebec_api::reserved_ports::NODE_HEALTH;
 
 /// One Service's answers.
 struct Check {

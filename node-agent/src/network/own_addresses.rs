@@ -69,6 +69,11 @@ impl OwnAddresses {
         service
     }
 
+    /// Every address at which this node is reached.
+    pub(super) fn of_node(&self) -> impl Iterator<Item = IpAddr> {
+        self.machine.union(&self.outside).copied()
+    }
+
     /// The service is gone.
     pub(super) fn forget(&mut self, name: &ServiceName) {
         self.balanced.remove(name);

@@ -260,7 +260,7 @@ impl Programmer {
     async fn program_services(&mut self, here: &[NodeNetwork], due: &PendingChanges) -> Result<(), NetworkError> {
         let senders = due.nodes.then(|| self.senders());
         let Some(programmed) = &mut self.programmed else { return self.replace_services(here).await };
-        let ports = self.host_ports.borrow_and_update().all();
+        let ports = self.view.unreserved(self.host_ports.borrow_and_update().all());
         let (own, name_server) = (own_service_name(), led_here(self.view.services()));
         let mut transactions = Vec::new();
         for rules in programmed {
@@ -285,7 +285,7 @@ impl Programmer {
     }
 
     async fn replace_services(&mut self, here: &[NodeNetwork]) -> Result<(), NetworkError> {
-        let ports = self.host_ports.borrow_and_update().all();
+        let ports = self.view.unreserved(self.host_ports.borrow_and_update().all());
         let senders = self.senders();
         let (own, name_server) = (own_service_name(), led_here(self.view.services()));
         let program = |here: &NodeNetwork| {

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnetwork::{IpNetwork, Ipv4Network, Ipv6Network};
+use xebec_api::network_settings::Encryption;
 use xebec_node_plan::addresses::NodeV6;
 use xebec_node_plan::dns;
 use xebec_node_plan::encryption::{self, Peer, PublicKeys};
 use xebec_node_plan::nft::{
-    Audience, Changed, Endpoint, EndpointsChange, Hint, Port, PortKey, Protocol, Service, ServiceName, Services,
+    Audience, Changed, Endpoint, EndpointsChange, Hint, HostPort, Machines, Port, PortKey, Protocol, ReservedPorts, Service, ServiceName, Services,
     Topology,
 };
 use xebec_node_plan::numbers::numbers;
@@ -47,6 +48,9 @@ pub(super) struct View {
     nodes: BTreeMap<String, Node>,
     /// By what nodes are to encrypt what they send to each other; absent until a master has said it.
     encryption: Option<String>,
+    raft_ports: BTreeSet<u16>,
+    /// What the reserved ports were last computed from, without the nodes, whose changes are tracked anyway.
+    reserved_for: Machines,
     /// The addresses of load balancers that this node answers for.
     announced: BTreeSet<IpAddr>,
     services: Services,
@@ -173,7 +177,29 @@ impl View {
             return None;
         }
         let nodes = std::mem::take(&mut self.nodes_changed);
+        self.reserve_ports(nodes);
         Some(PendingChanges { nodes, services: self.services.take_changed(), generation: self.generation })
+    }
+
+    /// Those of the pods' `hostPort`s that are not reserved.
+    pub(super) fn unreserved(&self, mut ports: BTreeSet<HostPort>) -> BTreeSet<HostPort> {
+        ports.retain(|port| !self.services.reserved().conflicts_with(port));
+        ports
+    }
+
+    fn reserve_ports(&mut self, have_nodes_changed: bool) {
+        let machines = Machines {
+            own: self.own_addresses.of_node().collect(),
+            nodes: BTreeSet::new(),
+            masters: self.services.master_endpoints().map(|master| (master.address, master.port)).collect(),
+            raft_ports: self.raft_ports.clone(),
+            is_encrypted: self.encryption() == Some(Encryption::Wireguard.as_str()),
+        };
+        if have_nodes_changed || machines != self.reserved_for {
+            self.reserved_for = machines.clone();
+            let nodes = self.nodes.values().filter_map(|node| node.address).collect();
+            self.services.set_reserved(ReservedPorts::of(Machines { nodes, ..machines }));
+        }
     }
 
     fn change(&mut self, change: NetworkChange) {
@@ -205,6 +231,7 @@ impl View {
             Some(Change::Settings(settings)) => {
                 self.nodes_changed |= self.encryption.as_ref() != Some(&settings.encryption);
                 self.encryption = Some(settings.encryption);
+                self.raft_ports = settings.raft_ports.iter().copied().filter_map(number).collect();
                 let network = |text: &String| text.parse::<IpNetwork>().ok();
                 self.added_services = settings.service_cidrs.iter().filter_map(network).collect();
             }

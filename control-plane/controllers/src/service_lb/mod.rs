@@ -10,7 +10,7 @@
 //! A port of the nodes is one Service's: the oldest's, or that of the proxy for Ingresses if it is older. Where traffic stays on the node
 //! that it reaches, only nodes with endpoints are named. Services that name a class, or have addresses from elsewhere, are another
 //! balancer's; ours are known by the ports that stand beside them. Nodes do not answer for Services that are left to another proxy, nor
-//! where a master answers, and are not named for them.
+//! at the cluster's own ports (`reserved.rs`), and are not named for them.
 //!
 //! One key serves all Services: it follows the nodes, and the pool, of which no two may be given the same address. Without a pool, a Service's
 //! own key follows it and its pods, and takes in those that want the same ports (`rivals.rs`).
@@ -18,6 +18,7 @@
 mod announcers;
 mod candidates;
 pub(crate) mod pool;
+mod reserved;
 mod rivals;
 mod wishes;
 
@@ -74,6 +75,7 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             change.before.into_iter().flat_map(addresses).ne(change.after.into_iter().flat_map(addresses))
         }
         Resource::PODS => return pod_interest(world, change, keys),
+        Resource::ENDPOINT_SLICES => *change.object == masters_slice(),
         _ => daemon::differs(change) || pool::is_in(change.object),
     };
     keys.extend(concerns.then(key_of_all));
@@ -224,17 +226,20 @@ fn from_nodes(world: &World, claimants: Vec<Claimant<'_>>) -> Outcome {
     let (mut actions, mut settled) = (Vec::new(), 0);
     for claimant in claimants {
         let Claimant { entry, service: Some(service), ports, lost } = &claimant else { continue };
-        let wanted = match lost.first() {
-            Some((port, owner)) => {
-                actions.push(port_taken(entry, port, owner, COMPONENT));
+        let taken = lost.first().map(|(port, owner)| port_taken(entry, port, owner, COMPONENT));
+        let refusal = reserved::on_nodes(world, entry, ports).or(taken);
+        let is_refused = refusal.is_some();
+        let wanted = match refusal {
+            Some(warning) => {
+                actions.push(warning);
                 Vec::new()
             }
             None if ports.is_empty() => Vec::new(),
             None => points(world, entry, &service.spec, ports),
         };
         if wanted.is_empty()
-            && lost.is_empty()
-            && let Some((port, masters)) = masters_at(world, ports)
+            && !is_refused
+            && let Some((port, masters)) = reserved::on_masters(world, ports)
             && masters.iter().any(|master| takes_traffic_at(world, master))
         {
             let owner = ObjectRef::new(Resource::SERVICES, MASTERS.0, MASTERS.1);
@@ -288,7 +293,7 @@ fn points(world: &World, service: &Entry, spec: &ServiceSpec, ports: &[Port]) ->
         Some(serving) => serving.into_iter().filter_map(|name| node(world, name)).collect(),
         None => world.all(Resource::NODES).collect(),
     };
-    let masters = masters_at(world, ports).map(|(_, addresses)| addresses).unwrap_or_default();
+    let masters = reserved::on_masters(world, ports).map(|(_, addresses)| addresses).unwrap_or_default();
     let families = families(spec);
     // Nodes behind one router may be known by its address.
     let (mut points, mut known) = (Vec::new(), BTreeSet::new());
@@ -312,15 +317,6 @@ pub(crate) fn point(address: &str, ports: &[Port]) -> LoadBalancerIngress {
         ports: Some(ports.iter().map(port).collect()),
         ..LoadBalancerIngress::default()
     }
-}
-
-/// The first of these ports at which masters answer, and their addresses.
-fn masters_at<'a>(world: &'a World, ports: &'a [Port]) -> Option<(&'a Port, BTreeSet<&'a str>)> {
-    let slice = world.get(&masters_slice())?;
-    let slice = slice.object.endpoint_slice()?;
-    let answers = |number: i32| slice.ports.iter().any(|port| port.port == Some(number));
-    let port = ports.iter().find(|(protocol, number)| protocol == "TCP" && answers(*number))?;
-    Some((port, slice.endpoints().map(|master| master.address).collect()))
 }
 
 /// The slice that says where the masters are.

@@ -173,6 +173,36 @@ fn where_a_master_answers_no_service_does() {
     );
 }
 
+#[test]
+fn the_masters_raft_ports_are_left_to_them() {
+    let metadata = json!({"name": "kubernetes", "namespace": "default", "annotations": {"xebec.dev/raft-ports": "7444"}});
+    let masters = json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": metadata, "endpoints": [{"addresses": ["192.0.2.1"]}], "ports": [{"port": 6443, "protocol": "TCP"}]});
+    let mut cluster = Cluster::of(three().into_iter().chain([masters, balanced("a", 6444), balanced("b", 7444)]));
+    cluster.settle();
+    assert_eq!([addresses(&cluster, "a"), addresses(&cluster, "b")], [["192.0.2.3"]; 2]);
+}
+
+#[test]
+fn a_load_balancer_gets_no_port_that_nodes_reserve() {
+    let udp = |name: &str, port: u16| with(balanced(name, port), json!({"spec": {"ports": [{"port": port, "protocol": "UDP"}]}}));
+    let services = [balanced("kubelet", 10250), udp("overlay", 8472), udp("vpn", 51820)];
+    let mut plain = Cluster::of(three().into_iter().chain(services.clone()));
+    plain.settle();
+    assert_eq!(["kubelet", "overlay", "vpn"].map(|name| addresses(&plain, name).len()), [0, 0, 2]);
+    let encryption = with(pool(""), json!({"data": {"load-balancer-addresses": null, "encryption": "wireguard"}}));
+    check(
+        &Cluster::of(three().into_iter().chain(services).chain([encryption])),
+        Controller::ServiceLb,
+        &all(),
+        expect![[r#"
+            tell services/default/kubelet Warning PortTaken: Port 10250/TCP of the nodes is reserved for the kubelet API; choose another port
+            tell services/default/overlay Warning PortTaken: Port 8472/UDP of the nodes is reserved for the pod network (VXLAN); choose another port
+            tell services/default/vpn Warning PortTaken: Port 51820/UDP of the nodes is reserved for encryption between nodes (WireGuard); choose another port
+        "#]],
+    );
+}
+
 /// The ConfigMap that sets these addresses aside.
 pub(super) fn pool(addresses: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "xebec-network", "namespace": "kube-system"},

@@ -270,7 +270,7 @@ impl Projection {
             self.endpoints_told = change.revision;
         }
         self.holds.network_changed(self.endpoints_told, pods.iter(), |pod| self.network.serves(pod));
-        to_all(change.revision, items)
+        to_all(change.revision, items.into_iter().chain(self.settings.slice(change)))
     }
 
     /// The claim may have got its volume, or something about that has changed: its pods are told anew, but for those whose end is held

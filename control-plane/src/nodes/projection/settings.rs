@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use xebec_api::network_settings::{ENCRYPTION, NAME, NAMESPACE};
+use xebec_api::reserved_ports::{RAFT, raft_ports};
 use xebec_api::service_cidr::{OWN, ranges};
 use xebec_proto::v1::NetworkSettings;
 use xebec_proto::v1::network_change::Change as Item;
@@ -50,6 +51,15 @@ impl Settings {
         let all: BTreeSet<&String> = self.services.values().flatten().collect();
         let service_cidrs = all.into_iter().cloned().collect();
         self.replace(NetworkSettings { service_cidrs, ..self.told.clone() })
+    }
+
+    /// The masters' EndpointSlice names their Raft ports.
+    pub(super) fn slice(&mut self, change: &ObjectChange) -> Option<Item> {
+        if (&*change.object.namespace, &*change.object.name) != ("default", "kubernetes") {
+            return None;
+        }
+        let ports = raft_ports(change.current.as_ref()?.object.meta()).into_iter().filter(|port| *port != RAFT);
+        self.replace(NetworkSettings { raft_ports: ports.map(u32::from).collect(), ..self.told.clone() })
     }
 
     fn replace(&mut self, settings: NetworkSettings) -> Option<Item> {

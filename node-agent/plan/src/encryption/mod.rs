@@ -27,7 +27,7 @@ pub const WIREGUARD: &str = "wireguard";
 /// The devices. That of a key is the one of its turn.
 pub const DEVICES: [&str; 2] = ["xebec-wg0", "xebec-wg1"];
 /// Their UDP ports.
-pub const PORTS: [u16; 2] = [51820, 51821];
+pub const PORTS: [u16; 2] = xebec_api::reserved_ports::WIREGUARD;
 
 /// What WireGuard adds to each packet that it sends from there: outer IP and UDP headers, its own, and the seal.
 pub fn overhead(underlay: IpAddr) -> u32 {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::{Claim, Endpoint, Hint, Port, PortKey, Protocol, Service, ServiceName, Topology};
+use super::{Claim, Endpoint, Hint, Port, PortKey, Protocol, ReservedPorts, Service, ServiceName, Topology};
 
 /// Namespace and name of the Service behind which the masters are.
 const MASTERS: (&str, &str) = ("default", "kubernetes");
@@ -56,6 +56,7 @@ pub struct Services {
     /// Who asks for an address from outside and a port there. The masters have theirs, and others the first by name; whoever was given the
     /// address comes before who has it with the node.
     claims: BTreeMap<Claim, BTreeSet<ServiceName>>,
+    reserved: ReservedPorts,
     here: Topology,
 }
 
@@ -67,10 +68,31 @@ impl Services {
 
     /// The addresses of the masters.
     pub fn masters(&self) -> impl Iterator<Item = IpAddr> {
+        self.master_endpoints().map(|endpoint| endpoint.address)
+    }
+
+    /// Where the masters serve the API.
+    pub fn master_endpoints(&self) -> impl Iterator<Item = Endpoint> {
         let (namespace, name) = MASTERS;
         let name = ServiceName { namespace: namespace.to_owned(), name: name.to_owned() };
         let ports = self.all.get(&name).into_iter().flat_map(|service| &service.ports);
-        ports.flat_map(|port| &port.endpoints).map(|endpoint| endpoint.address)
+        ports.flat_map(|port| &port.endpoints).copied()
+    }
+
+    /// The ports that no Service and no `hostPort` gets.
+    pub fn reserved(&self) -> &ReservedPorts {
+        &self.reserved
+    }
+
+    /// Takes newly reserved ports from the Services that have them, and returns those that are free again.
+    pub fn set_reserved(&mut self, reserved: ReservedPorts) {
+        let before = std::mem::replace(&mut self.reserved, reserved);
+        let differs = |claim: &&Claim| before.contains(claim) != self.reserved.contains(claim);
+        let changed: Vec<Claim> = self.claims.keys().filter(differs).copied().collect();
+        for claim in changed {
+            let claimants = self.claims.remove(&claim).unwrap_or_default();
+            self.assign(claim, claimants);
+        }
     }
 
     /// What may have changed since this was last asked.
@@ -138,16 +160,21 @@ impl Services {
                 claimants.remove(name);
                 self.set_lost(name, claim, false);
             }
-            let was_given =
-                |name: &&ServiceName| self.all.get(*name).is_some_and(|service| !service.implied.contains(&claim.0));
-            let owner = claimants.iter().find(|name| is_masters(name)).or_else(|| claimants.iter().find(was_given));
-            let owner = owner.or(claimants.first());
-            for claimant in &claimants {
-                self.set_lost(claimant, claim, Some(claimant) != owner);
-            }
-            if !claimants.is_empty() {
-                self.claims.insert(*claim, claimants);
-            }
+            self.assign(*claim, claimants);
+        }
+    }
+
+    /// Gives an address and port to one of its claimants, or to none if it is reserved.
+    fn assign(&mut self, claim: Claim, claimants: BTreeSet<ServiceName>) {
+        let was_given =
+            |name: &&ServiceName| self.all.get(*name).is_some_and(|service| !service.implied.contains(&claim.0));
+        let other = claimants.iter().find(was_given).or(claimants.first()).filter(|_| !self.reserved.contains(&claim));
+        let owner = claimants.iter().find(|name| is_masters(name)).or(other);
+        for claimant in &claimants {
+            self.set_lost(claimant, &claim, Some(claimant) != owner);
+        }
+        if !claimants.is_empty() {
+            self.claims.insert(claim, claimants);
         }
     }
 

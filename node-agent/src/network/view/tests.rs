@@ -126,6 +126,28 @@ fn no_range_of_services_takes_a_machine_away() {
     assert_eq!(view.added_services(), BTreeSet::from(["10.45.0.0/16".parse().unwrap()]));
 }
 
+#[test]
+fn a_service_loses_a_port_at_a_nodes_address_while_the_cluster_uses_it() {
+    let mut view = View::default();
+    view.take(NetworkUpdate::Resync);
+    view.take(change(1, node("n2", "192.0.2.2", "10.42.2.0/24")));
+    let Change::Service(mut vpn) = service("vpn") else { unreachable!("it is a service") };
+    let port = |port| NetworkPort { name: format!("p{port}"), protocol: "UDP".into(), port, ..Default::default() };
+    (vpn.ports, vpn.external_addresses) = ([8472, 51820].map(port).into(), vec!["192.0.2.2".into(), "192.0.2.100".into()]);
+    view.take(change(1, Change::Service(vpn)));
+    view.take(change(1, Change::SnapshotComplete(true)));
+    let mut lost_with = |encryption: &str| -> Vec<String> {
+        let settings = v1::NetworkSettings { encryption: encryption.into(), ..Default::default() };
+        view.take(change(2, Change::Settings(settings)));
+        assert_eq!(view.take_due().unwrap().services.len(), 1, "its rules change");
+        let lost = view.services().values().flat_map(|service| &service.lost);
+        lost.map(|(address, _, port)| format!("{address}:{port}")).collect()
+    };
+    assert_eq!(lost_with("none"), ["192.0.2.2:8472"]);
+    assert_eq!(lost_with("wireguard"), ["192.0.2.2:8472", "192.0.2.2:51820"]);
+    assert_eq!(lost_with("none"), ["192.0.2.2:8472"]);
+}
+
 fn endpoints(service: &str, added: &[&str], removed: &[&str]) -> Change {
     let endpoint = |address: &&str| v1::Endpoint { address: (*address).into(), port: 8080 };
     let [added, removed] = [added, removed].map(|all| all.iter().map(endpoint).collect());
