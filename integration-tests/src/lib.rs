@@ -22,6 +22,7 @@ pub mod command;
 pub mod conformance;
 pub mod containers;
 pub mod crowd;
+pub mod customers;
 pub mod definition;
 pub mod hosts;
 pub mod http;

@@ -22,7 +22,7 @@ pub(super) struct Rhythm {
 
 impl Rhythm {
     /// Of so many visitors, one after the other: trouble that is over soon would fall between visits that all come at once.
-    pub(super) fn of(visitors: u32, pace: Duration) -> impl Iterator<Item = Rhythm> {
+    pub(super) fn of(visitors: u32, pace: Duration) -> impl Iterator<Item = Rhythm> + Clone {
         (0..visitors).map(move |number| Rhythm { first: pace * number / visitors, pace })
     }
 }
@@ -47,7 +47,11 @@ pub(super) fn on_one(door: SocketAddr, rhythm: Rhythm, clock: &Clock) -> Vec<Mom
 }
 
 /// Who was held up does not hurry after that.
-fn visit(Rhythm { first, pace }: Rhythm, clock: &Clock, mut once: impl FnMut() -> Result<()>) -> Vec<Moment> {
+pub(super) fn visit(
+    Rhythm { first, pace }: Rhythm,
+    clock: &Clock,
+    mut once: impl FnMut() -> Result<()>,
+) -> Vec<Moment> {
     std::thread::sleep(first);
     let (mut moments, mut next) = (Vec::new(), clock.now());
     while clock.goes() {

@@ -38,6 +38,7 @@ mod more_addresses;
 mod names;
 mod nobody_notices;
 mod one_machine;
+mod ordinary_events;
 mod own_plugins;
 mod pod_signed;
 mod pods_replaced;
@@ -127,6 +128,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "all_masters_restart_into_the_same_state", play: masters_restarted::play },
     Scenario { name: "nobody_notices_an_upgrade", play: nobody_notices::play },
     Scenario { name: "nobody_notices_when_pods_are_replaced", play: pods_replaced::play },
+    Scenario { name: "ordinary_events_cause_no_failed_request", play: ordinary_events::play },
     Scenario { name: "a_lost_workers_pods_are_replaced", play: worker_lost::play },
     Scenario { name: "an_address_moves_when_its_node_is_lost", play: address_moves::play },
 ];
