@@ -158,6 +158,9 @@ pub(crate) fn has_pool(world: &World) -> bool {
 }
 
 pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
+    if is_every_node_silent(world) {
+        return Outcome::default();
+    }
     let only = Some(object).filter(|object| !object.name.is_empty());
     match Pool::of(world) {
         // The pool has come since, and with it a look at all.
@@ -165,6 +168,12 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
         Some((map, pool)) => Outcome::of(pool.complaints(map, COMPONENT).chain(from_pool(world, &pool)).collect()),
         None => from_nodes(world, only.map_or_else(|| rivals::all(world), |only| rivals::of(world, only))),
     }
+}
+
+/// Then the masters are more likely cut off than all nodes down, so addresses and their announcers stay as they are.
+fn is_every_node_silent(world: &World) -> bool {
+    let is_silent = |node: &Entry| node.facts.node().is_some_and(|facts| facts.readiness == Readiness::Unknown);
+    world.all(Resource::NODES).next().is_some() && world.all(Resource::NODES).all(is_silent)
 }
 
 /// Each Service gets addresses of the pool, and a node that answers for them.

@@ -174,8 +174,16 @@ fn where_a_master_answers_no_service_does() {
 }
 
 #[test]
+fn addresses_stay_while_every_node_is_silent() {
+    let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1", "ports": [{"port": 80, "protocol": "TCP"}]}]}}});
+    let cluster = Cluster::of([machine("n1", "Unknown", "192.0.2.1"), with(balanced("web", 80), status)]);
+    check(&cluster, Controller::ServiceLb, &all(), expect![["nothing\n"]]);
+}
+
+#[test]
 fn the_masters_raft_ports_are_left_to_them() {
-    let metadata = json!({"name": "kubernetes", "namespace": "default", "annotations": {"xebec.dev/raft-ports": "7444"}});
+    let metadata =
+        json!({"name": "kubernetes", "namespace": "default", "annotations": {"xebec.dev/raft-ports": "7444"}});
     let masters = json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
         "metadata": metadata, "endpoints": [{"addresses": ["192.0.2.1"]}], "ports": [{"port": 6443, "protocol": "TCP"}]});
     let mut cluster = Cluster::of(three().into_iter().chain([masters, balanced("a", 6444), balanced("b", 7444)]));
@@ -185,7 +193,9 @@ fn the_masters_raft_ports_are_left_to_them() {
 
 #[test]
 fn a_load_balancer_gets_no_port_that_nodes_reserve() {
-    let udp = |name: &str, port: u16| with(balanced(name, port), json!({"spec": {"ports": [{"port": port, "protocol": "UDP"}]}}));
+    let udp = |name: &str, port: u16| {
+        with(balanced(name, port), json!({"spec": {"ports": [{"port": port, "protocol": "UDP"}]}}))
+    };
     let services = [balanced("kubelet", 10250), udp("overlay", 8472), udp("vpn", 51820)];
     let mut plain = Cluster::of(three().into_iter().chain(services.clone()));
     plain.settle();
