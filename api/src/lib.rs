@@ -77,7 +77,7 @@ pub use kinds::{Catalogue, Kind, Scope, Strategy, Subresource, Verb, find, find_
 pub use meta::{Meta, OwnerRef};
 pub use object::{Object, ObjectError, SpecOf};
 pub use quantity::Quantity;
-pub use release::{architecture, release};
+pub use release::{GIT_VERSION, architecture, release};
 pub use selectors::{FieldSelector, LabelSelector};
 pub use status::{Cause, Details, Reason, Status};
 pub use string_map::StringMap;

@@ -61,5 +61,7 @@ pub(crate) fn warning(protocol: &str, number: i64) -> Option<String> {
     let on_masters = (protocol == "TCP" && number == i64::from(RAFT)).then(|| "on masters for Raft".to_owned());
     let on_nodes = || purpose_on_nodes(protocol, number, true).map(|purpose| format!("on nodes for {purpose}"));
     let place = on_masters.or_else(on_nodes)?;
-    Some(format!("{number}/{protocol} is reserved {place}, and is not forwarded where that uses it; choose another port"))
+    Some(format!(
+        "{number}/{protocol} is reserved {place}, and is not forwarded where that uses it; choose another port"
+    ))
 }

@@ -53,7 +53,27 @@ fn options(reader: Reader) -> serde_saphyr::Options {
 
 /// All documents but the empty ones.
 pub fn documents<T: DeserializeOwned>(text: &str, reader: Reader) -> Result<Vec<T>, YamlError> {
-    Ok(serde_saphyr::from_multiple_with_options(text, options(reader))?)
+    serde_saphyr::from_multiple_with_options(text, options(reader)).map_err(|error| {
+        let YamlError(problem) = error.into();
+        YamlError(match misplaced_space(text) {
+            Some(hint) => format!("{hint}\n{problem}"),
+            None => problem,
+        })
+    })
+}
+
+/// Names the first character that looks like a space, or like nothing, where YAML needs a plain space. Web pages put them there.
+fn misplaced_space(text: &str) -> Option<String> {
+    let is_lookalike = |c: char| (c.is_whitespace() && !c.is_ascii()) || c == '\u{200b}';
+    text.lines().zip(1..).find_map(|(line, number)| {
+        let (at, found) = line.char_indices().find(|(_, c)| is_lookalike(*c))?;
+        let before = line[..at].trim_start_matches([' ', '-']);
+        let key = before.strip_suffix(':').unwrap_or(before);
+        let is_structural = before.is_empty() || !key.contains([' ', '#', '"', '\'']);
+        let name = if found == '\u{a0}' { "a no-break space" } else { "an unusual space" };
+        is_structural
+            .then(|| format!("line {number} has {name} (U+{:04X}); replace it with a plain space", u32::from(found)))
+    })
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Where a daemon's settings come from, decided once for all of them.
 
+mod unknown_keys;
+
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -75,7 +77,11 @@ pub(crate) fn resolve<S: Serialize + DeserializeOwned + Default>(
 
 /// What a configuration file holds.
 pub(crate) fn read<S: DeserializeOwned + Default>(path: &Path) -> Result<S, SettingsError> {
-    yaml::one(&read_text(path)?).map_err(|reason| SettingsError::Parse { path: path.to_owned(), reason })
+    let text = read_text(path)?;
+    yaml::one(&text).map_err(|error| {
+        let reason = unknown_keys::explain::<S>(&text).map_or(error, YamlError::new);
+        SettingsError::Parse { path: path.to_owned(), reason }
+    })
 }
 
 fn read_text(path: &Path) -> Result<String, SettingsError> {
@@ -165,6 +171,14 @@ mod tests {
         let refused = read(Some("fd00:42::/56,10.42.0.0/16")).expect_err("IPv6 first");
         assert!(refused.starts_with(r#"--cluster-cidr: "fd00:42::/56,10.42.0.0/16" is not a network"#), "{refused}");
         assert!(refused.contains("IPv4 first"), "{refused}");
+    }
+
+    #[test]
+    fn typos_and_settings_of_k3s_get_a_proposal() {
+        let file = file("tls-sans: [a]\nnode-name: m1\ndisable: [traefik]\n");
+        let error = resolve(&ServerArguments::default(), Some(file.path())).expect_err("no such settings").to_string();
+        let expected = r#"unknown setting "disable", unknown setting "node-name" (did you mean "name"?), unknown setting "tls-sans" (did you mean "tls-san"?); the keys are the flags that --help lists"#;
+        assert!(error.ends_with(expected), "{error}");
     }
 
     #[test]

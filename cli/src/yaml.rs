@@ -78,6 +78,14 @@ mod tests {
     }
 
     #[test]
+    fn a_no_break_space_is_named_with_its_line() {
+        let error = |text: &str| one::<Value>(text).expect_err(text).to_string();
+        let after_key = error("a: 1\nname:\u{a0}m1\nb: 2\n");
+        assert!(after_key.starts_with("line 2 has a no-break space (U+00A0)"), "{after_key}");
+        assert!(!error("a: 5\u{a0}km\nb: [\n").contains("no-break"));
+    }
+
+    #[test]
     fn numbers_are_those_of_kubernetes() {
         assert_eq!(read("{mode: 0400, plain: 420, text: '0400'}"), json!({"mode": 256, "plain": 420, "text": "0400"}));
     }

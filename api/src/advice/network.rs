@@ -12,7 +12,9 @@ const TOPOLOGY: [&str; 2] = ["service.kubernetes.io/topology-mode", "service.kub
 
 pub(super) fn of(kind: &Kind, object: &Value) -> Vec<String> {
     match (kind.group, kind.plural) {
-        ("", "services") => [of_service(&object["metadata"]["annotations"]), reserved_service_ports(&object["spec"])].concat(),
+        ("", "services") => {
+            [of_service(&object["metadata"]["annotations"]), reserved_service_ports(&object["spec"])].concat()
+        }
         ("policy.networking.k8s.io", "adminnetworkpolicies" | "baselineadminnetworkpolicies") => {
             vec![format!(
                 "nodes do not follow {}: write a ClusterNetworkPolicy, which has taken their place",
@@ -74,7 +76,10 @@ mod tests {
         let ports = json!([{"port": 80}, {"port": 6444}, {"port": 8472, "protocol": "UDP"}]);
         assert!(warnings(&SERVICE, json!({"ports": ports})).is_empty());
         let balanced = warnings(&SERVICE, json!({"type": "LoadBalancer", "ports": ports}));
-        assert!(balanced[0].starts_with("spec.ports[1].port: 6444/TCP is reserved on masters for Raft"), "{balanced:?}");
+        assert!(
+            balanced[0].starts_with("spec.ports[1].port: 6444/TCP is reserved on masters for Raft"),
+            "{balanced:?}"
+        );
         assert!(balanced[1].starts_with("spec.ports[2].port: 8472/UDP is reserved on nodes"), "{balanced:?}");
         let containers = json!([{"ports": [{"containerPort": 80, "hostPort": 10250}]}]);
         let pod = warnings(&crate::kinds::POD, json!({"containers": containers}));

@@ -65,7 +65,7 @@ pub(crate) async fn run(connection: &Connection, mut arguments: ApplyArguments) 
         };
         delete::remove(&session, gone, &manner, &mut tally).await?;
     }
-    tally.finish()
+    tally.finish_as(arguments.dry_run)
 }
 
 /// How objects go that the files have no more, or that are made anew.

@@ -24,7 +24,7 @@ pub(crate) async fn run(connection: &Connection, arguments: AutoscaleArguments) 
         let scaled = autoscale(&session, &kinds, one, &arguments, &spec).await;
         tally.count(scaled.with_context(|| format!("autoscale {}", one.name)))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn autoscale(

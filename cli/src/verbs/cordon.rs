@@ -25,7 +25,7 @@ pub(crate) async fn run(connection: &Connection, nodes: Nodes, schedulability: S
     for node in &found {
         tally.count(set(&session, node, schedulability, nodes.dry_run).await)?;
     }
-    tally.finish()
+    tally.finish_as(nodes.dry_run)
 }
 
 /// Opens or closes one node, and says so.

@@ -48,7 +48,7 @@ async fn create_all(
     for manifest in manifests {
         tally.count(one(session, kinds, manifest, arguments).await)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 /// All of them in one text, whose objects are created once all are as they should be.

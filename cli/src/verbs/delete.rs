@@ -75,7 +75,7 @@ pub(crate) async fn run(connection: &Connection, arguments: DeleteArguments) -> 
     if tally.is_empty() && arguments.output.is_none() {
         print::line(NOTHING)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.dry_run)
 }
 
 /// Asks the person at the terminal.

@@ -25,7 +25,7 @@ pub(crate) async fn run(connection: &Connection, arguments: ExposeArguments) -> 
         let exposed = expose(&session, &kinds, one, &arguments).await;
         tally.count(exposed.with_context(|| format!("expose {}", one.name)))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn expose(

@@ -41,7 +41,7 @@ pub(crate) async fn run(connection: &Connection, mut arguments: LabelArguments, 
     for one in &chosen {
         tally.count(change(&session, one, &changes, &arguments, pairs).await)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 fn without_cluster(arguments: &LabelArguments, changes: &Map<String, Value>, pairs: Pairs) -> Result<()> {

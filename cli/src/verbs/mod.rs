@@ -75,12 +75,15 @@ use crate::print;
 
 /// `deployment.apps/web scaled`
 fn confirm(name: &str, done: &str, dry_run: DryRun) -> anyhow::Result<()> {
-    let mode = match dry_run {
+    print::line(&print::escape(&format!("{name} {done}{}", dry_run_suffix(dry_run))))
+}
+
+fn dry_run_suffix(dry_run: DryRun) -> &'static str {
+    match dry_run {
         DryRun::None => "",
         DryRun::Client => " (dry run)",
         DryRun::Server => " (server dry run)",
-    };
-    print::line(&print::escape(&format!("{name} {done}{mode}")))
+    }
 }
 
 /// An object that was made or changed, in the form asked for.

@@ -26,7 +26,7 @@ pub(crate) async fn run(connection: &Connection, arguments: PatchArguments) -> R
         let patched = patch_one(&session, one, &arguments, &patch).await;
         tally.count(patched.with_context(|| format!("patch {}", one.name)))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 fn read(arguments: &PatchArguments) -> Result<Value> {

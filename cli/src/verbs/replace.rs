@@ -35,13 +35,13 @@ pub(crate) async fn run(connection: &Connection, arguments: ReplaceArguments) ->
             .collect::<Result<_>>()?;
         delete::remove(&session, chosen, &deletion(&arguments), &mut tally).await?;
         if tally.has_failed() {
-            return tally.finish();
+            return tally.finish_as(arguments.outcome.dry_run);
         }
     }
     for manifest in &manifests {
         tally.count(one(&session, &kinds, manifest, &arguments).await)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 /// What kubectl refuses, in its words; and a part that is to be replaced by deleting the whole.

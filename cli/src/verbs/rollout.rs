@@ -95,7 +95,7 @@ async fn change(connection: &Connection, arguments: ChangedArguments, change: Pa
         let changed = change_one(&session, one, change, &arguments.outcome).await;
         tally.count(changed.with_context(|| one.name.clone()))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn change_one(

@@ -21,7 +21,7 @@ pub(crate) async fn run(connection: &Connection, arguments: ScaleArguments) -> R
         let scaled = scale(&session, one, &arguments).await;
         tally.count(scaled.with_context(|| format!("scale {}", one.name)))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn scale(session: &Session, one: &SelectedObject, arguments: &ScaleArguments) -> Result<&'static str> {

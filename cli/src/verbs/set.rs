@@ -55,7 +55,7 @@ async fn change(connection: &Connection, arguments: &PodsArguments, change: &Obj
         let changed = change_one(&session, one, arguments, change).await;
         tally.count(changed.with_context(|| one.name.clone()))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn change_one(

@@ -48,7 +48,7 @@ pub(crate) async fn run(connection: &Connection, arguments: TaintArguments) -> R
     for node in nodes {
         tally.count(taint(&session, node, &changes, &arguments).await)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 /// A list of taints is a value of its own, so it is only written over the one that was read.

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use anyhow::Result;
 
+use crate::args::DryRun;
 use crate::{advice, print};
 
 /// What was done how often, in the order in which it first happened, and what failed.
@@ -74,7 +75,13 @@ impl Tally {
 
     /// An error if anything failed: the command ends with 1.
     pub(super) fn finish(self) -> Result<()> {
-        if self.failed == 0 { Ok(()) } else { Err(ReportedFailures(self.summary()).into()) }
+        self.finish_as(DryRun::None)
+    }
+
+    /// The same for a command that may have been a dry run, which the summary then says.
+    pub(super) fn finish_as(self, dry_run: DryRun) -> Result<()> {
+        let summary = self.summary().map(|summary| summary + super::dry_run_suffix(dry_run));
+        if self.failed == 0 { Ok(()) } else { Err(ReportedFailures(summary).into()) }
     }
 
     /// `2 created, 1 failed`
@@ -99,6 +106,12 @@ mod tests {
         }
         let error = tally.finish().err().map(|error| error.downcast::<ReportedFailures>().expect("told"));
         assert_eq!(error, expected);
+    }
+
+    #[test]
+    fn the_summary_of_a_dry_run_says_that_it_was_one() {
+        let tally = Tally { done: vec![("created", 1)], failed: 1, silent: true };
+        assert_eq!(tally.finish_as(DryRun::Server).unwrap_err().to_string(), "1 created, 1 failed (server dry run)");
     }
 
     #[test]

@@ -10,7 +10,12 @@ fn admit(plugin: &dyn Admission, plural: &str, object: &mut Value) -> Result<(),
 }
 
 /// The same where `old` is there already.
-pub(super) fn admit_over(plugin: &dyn Admission, plural: &str, old: Option<&Value>, object: &mut Value) -> Result<(), Status> {
+pub(super) fn admit_over(
+    plugin: &dyn Admission,
+    plural: &str,
+    old: Option<&Value>,
+    object: &mut Value,
+) -> Result<(), Status> {
     let user = User::new("jane", []);
     let mut request = AdmissionRequest {
         user: &user,

@@ -155,7 +155,7 @@ fn node_info(runtime: &str) -> NodeSystemInfo {
         boot_id: boot_id(),
         container_runtime_version: runtime.to_owned(),
         kernel_version: line("/proc/sys/kernel/osrelease"),
-        kubelet_version: format!("v1.35.0+xebec-{}", env!("CARGO_PKG_VERSION")),
+        kubelet_version: xebec_api::GIT_VERSION.to_owned(),
         machine_id: line("/etc/machine-id"),
         operating_system: "linux".to_owned(),
         os_image: os_image(),

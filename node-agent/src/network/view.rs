@@ -9,8 +9,8 @@ use xebec_node_plan::addresses::NodeV6;
 use xebec_node_plan::dns;
 use xebec_node_plan::encryption::{self, Peer, PublicKeys};
 use xebec_node_plan::nft::{
-    Audience, Changed, Endpoint, EndpointsChange, Hint, HostPort, Machines, Port, PortKey, Protocol, ReservedPorts, Service, ServiceName, Services,
-    Topology,
+    Audience, Changed, Endpoint, EndpointsChange, Hint, HostPort, Machines, Port, PortKey, Protocol, ReservedPorts,
+    Service, ServiceName, Services, Topology,
 };
 use xebec_node_plan::numbers::numbers;
 use xebec_node_plan::policy::{Policies, Policy, PolicyName};

@@ -60,7 +60,7 @@ async fn set(connection: &Connection, arguments: &SetLastArguments) -> Result<()
     for manifest in &manifests {
         tally.count(set_one(&session, &kinds, manifest, arguments).await)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn set_one(

@@ -22,7 +22,7 @@ pub(super) async fn run(connection: &Connection, arguments: &ReconcileArguments)
     for manifest in &manifests {
         tally.count(one(&session, &kinds, manifest, arguments).await)?;
     }
-    tally.finish()
+    tally.finish_as(arguments.dry_run)
 }
 
 async fn one(

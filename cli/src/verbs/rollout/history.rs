@@ -111,7 +111,7 @@ pub(super) async fn undo(connection: &Connection, arguments: UndoArguments) -> R
         let undone = undo_one(&session, one, arguments.to_revision, &arguments.outcome).await;
         tally.count(undone.with_context(|| one.name.clone()))?;
     }
-    tally.finish()
+    tally.finish_as(arguments.outcome.dry_run)
 }
 
 async fn undo_one(session: &Session, one: &SelectedObject, number: u64, outcome: &Outcome) -> Result<&'static str> {

@@ -133,7 +133,8 @@ fn a_service_loses_a_port_at_a_nodes_address_while_the_cluster_uses_it() {
     view.take(change(1, node("n2", "192.0.2.2", "10.42.2.0/24")));
     let Change::Service(mut vpn) = service("vpn") else { unreachable!("it is a service") };
     let port = |port| NetworkPort { name: format!("p{port}"), protocol: "UDP".into(), port, ..Default::default() };
-    (vpn.ports, vpn.external_addresses) = ([8472, 51820].map(port).into(), vec!["192.0.2.2".into(), "192.0.2.100".into()]);
+    (vpn.ports, vpn.external_addresses) =
+        ([8472, 51820].map(port).into(), vec!["192.0.2.2".into(), "192.0.2.100".into()]);
     view.take(change(1, Change::Service(vpn)));
     view.take(change(1, Change::SnapshotComplete(true)));
     let mut lost_with = |encryption: &str| -> Vec<String> {
