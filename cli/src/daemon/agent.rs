@@ -19,6 +19,7 @@ use xebec_node_agent::{
     TopologyScope,
 };
 
+use super::address_change::{self, DetectedAddresses};
 use super::server::without_secret;
 use super::signals::Signals;
 use super::{host, kubelet_options, log, notify};
@@ -37,7 +38,9 @@ pub(crate) async fn run(arguments: AgentArguments) -> Result<()> {
     let signals = Signals::catch()?;
     let file = arguments.config.as_deref().map(|named| install::file_of_unit(&Root::new(None), named));
     let settings = settings::resolve(&arguments, file.as_deref())?;
+    let is_address_named = settings.node_address.is_some();
     let config = config(settings)?;
+    let addresses = DetectedAddresses::of(&config, is_address_named);
     let asked = Arc::new(Notify::new());
     let (asking, ending) = (asked.clone(), asked.clone());
     tokio::spawn(async move {
@@ -47,8 +50,14 @@ pub(crate) async fn run(arguments: AgentArguments) -> Result<()> {
     let started = Agent::start_unless(config, Box::pin(async move { ending.notified().await })).await;
     if let Some(agent) = started.context("start the agent")? {
         notify::ready();
-        asked.notified().await;
+        let has_moved = tokio::select! {
+            () = asked.notified() => false,
+            () = addresses.replaced() => true,
+        };
         agent.shutdown().await;
+        if has_moved {
+            return address_change::restart();
+        }
     }
     Ok(())
 }

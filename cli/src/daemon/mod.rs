@@ -1,5 +1,6 @@
 //! The long-running commands: settings in, a running master or agent, an orderly end on SIGTERM or Ctrl-C.
 
+mod address_change;
 pub(crate) mod admin;
 pub(crate) mod agent;
 pub(crate) mod dev;

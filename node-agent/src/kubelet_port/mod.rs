@@ -92,7 +92,14 @@ impl KubeletPort {
     async fn listen(config: &AgentConfig, port: u16) -> Result<KubeletPort, PortError> {
         let tls = server_config(certificate(config)?)?;
         let address = SocketAddr::new(config.node_address, port);
-        let listener = TcpListener::bind(address).await.map_err(|source| PortError::Listen(address, source))?;
+        let listener = match TcpListener::bind(address).await {
+            // Behind NAT the node's address is on none of its devices.
+            Err(error) if error.kind() == std::io::ErrorKind::AddrNotAvailable && address.is_ipv4() => {
+                TcpListener::bind((std::net::Ipv4Addr::UNSPECIFIED, port)).await
+            }
+            bound => bound,
+        };
+        let listener = listener.map_err(|source| PortError::Listen(address, source))?;
         Ok(KubeletPort { listener, tls })
     }
 
