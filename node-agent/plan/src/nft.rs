@@ -24,7 +24,10 @@
 //!
 //! All this is of one family of addresses (`words.rs`). Each has rules of its own, and takes of Services what is of it.
 
+pub mod audit;
+pub mod connections;
 mod element;
+pub mod guard;
 mod hints;
 mod host_port;
 mod reserved;
@@ -33,6 +36,7 @@ mod ruleset;
 mod service;
 mod services;
 mod slots;
+pub mod standby;
 mod traffic_path;
 mod transaction;
 mod words;

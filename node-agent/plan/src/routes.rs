@@ -32,6 +32,8 @@ pub const GATEWAY_MAC: [u8; 6] = [0xee; 6];
 pub const POD_DEVICE: &str = "eth0";
 /// What the names of the host's ends of pods' veths begin with.
 pub const HOST_DEVICE_PREFIX: &str = "xv";
+/// The device group of those ends. Rules know pods' devices by it, since other devices may have the same prefix.
+pub const POD_DEVICE_GROUP: u32 = 7862;
 
 /// Hexadecimal digits after the prefix; a device's name has 15 characters at most.
 const HOST_DEVICE_DIGITS: usize = 12;

@@ -31,17 +31,19 @@ const EVERYBODY: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 /// As many as there can be. Advertisements with fewer left may have come from another link, and do not count.
 const HOPS: i32 = 255;
 
-/// Answers for these addresses, and for no others.
+/// Answers for these addresses, and for no others. Returns what it has added.
 pub(super) async fn reconcile(
     netlink: &Netlink,
     node: Addresses,
     addresses: &BTreeSet<IpAddr>,
-) -> Result<(), NetworkError> {
+) -> Result<Vec<String>, NetworkError> {
     let present = observe(netlink).await?;
     if addresses.is_empty() && present.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    let wanted = answers(addresses, &netlink.networks().await?, node);
+    let networks = netlink.networks().await?;
+    let has_address = networks.iter().any(|(_, network)| network.ip() == node.first);
+    let (wanted, mut changed) = (answers(addresses, &networks, node), Vec::new());
     let overlay = netlink.existing(OVERLAY_DEVICE).await?.index;
     for answer in present.difference(&wanted) {
         remove(netlink, answer).await?;
@@ -49,18 +51,22 @@ pub(super) async fn reconcile(
             netlink.delete_route(link_route(answer.address, whole(answer.address), overlay, None)).await?;
         }
     }
-    for answer in wanted.difference(&present) {
+    for answer in &wanted {
         let Some(device) = netlink.device_at(answer.device).await? else { continue };
         let Answer { address, .. } = *answer;
+        changed.extend(sysctl::answer_at_once(&device.name, Family::of(address))?);
+        if present.contains(answer) {
+            continue;
+        }
         // The node's own address of IPv6 is chosen by the kernel, as for Services.
-        let source = Some(node.first).filter(|_| address.is_ipv4());
+        let source = Some(node.first).filter(|_| address.is_ipv4() && has_address);
         netlink.set_route(link_route(address, whole(address), overlay, source)).await?;
-        sysctl::answer_at_once(&device.name, Family::of(address))?;
         netlink.set_proxy(answer.device, address).await?;
         tracing::info!(%address, device = device.name, "this node answers for the address");
         announce(device, address);
+        changed.push(format!("load balancer address {address}"));
     }
-    Ok(())
+    Ok(changed)
 }
 
 /// For which addresses this node answers by our doing: those that lead into the overlay without being anybody's.

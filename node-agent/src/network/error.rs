@@ -40,6 +40,14 @@ pub enum NetworkError {
     /// A device that should exist does not.
     #[error("no network device {0}")]
     NoDevice(String),
+    /// The address by which other nodes know this one has been removed.
+    #[error(
+        "the node's address {0} is on no device any more; put it back, or restart the agent with the new one as --node-address"
+    )]
+    AddressGone(std::net::IpAddr),
+    /// Rules were changed, and the agent knows no complete state to restore.
+    #[error("the rules cannot be restored until a master is reached")]
+    RulesUnknown,
     /// With encryption, too little of each packet would be left for pods.
     #[error("encryption over IPv6 needs an MTU of {least} between nodes, and this one has {mtu}")]
     SmallPackets {

@@ -1,10 +1,10 @@
 //! Sees to it that a firewall of the host lets pods' packets through, and says so where it cannot.
 //!
-//! Firewalls are loaded, reloaded and started after us, so it looks again and again. What is to be added is decided in
+//! Firewalls are loaded, reloaded and started after us, so it looks whenever their rules change, and regularly. What is to be added is decided in
 //! `xebec_node_plan::firewall`.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ipnetwork::IpNetwork;
 use serde_json::Value;
@@ -17,7 +17,7 @@ use super::generation::generation;
 use super::host::Shared;
 use super::ruleset::{ask, load};
 
-/// Between two looks; a firewall that is loaded anew cuts pods off for no longer.
+/// Between two looks without a notification, which the older iptables does not send.
 const LOOK: Duration = Duration::from_secs(10);
 /// Where the kernel names the tables of the older iptables, which nft does not see, and the command that does; for IPv4 and for IPv6.
 const LEGACY: [(&str, &str); 2] =
@@ -27,6 +27,7 @@ const LEGACY: [(&str, &str); 2] =
 pub(super) async fn watch(shared: Arc<Shared>) {
     let (pods, mut passed) = (shared.config.cluster_cidr.map(IpNetwork::V4), None);
     loop {
+        let (start, mut inserted) = (Instant::now(), Vec::new());
         let pods_v6 = shared.v6.borrow().map(|v6| IpNetwork::V6(v6.ranges.pods));
         let nodes = shared.senders.borrow().clone();
         // Asked before the rules are looked at: what changes meanwhile is looked at the next time.
@@ -37,8 +38,11 @@ pub(super) async fn watch(shared: Arc<Shared>) {
         let ranges = pods.into_iter().chain(pods_v6);
         for traffic in ranges.flat_map(|pods| [Traffic::Pods(pods), Traffic::Node(pods)]) {
             if found.is_none() {
-                found = stopped(&shared, traffic, is_passed).await;
+                found = stopped(&shared, traffic, is_passed, &mut inserted).await;
             }
+        }
+        if passed.as_ref().is_some_and(|(_, known_v6, _)| *known_v6 == pods_v6) {
+            shared.warnings.restored(inserted);
         }
         passed = state.filter(|_| found.is_none());
         if let Some(why) = found.as_ref().filter(|why| shared.blocked.borrow().as_ref() != Some(*why)) {
@@ -49,13 +53,18 @@ pub(super) async fn watch(shared: Arc<Shared>) {
             *known = found;
             is_new
         });
-        tokio::time::sleep(LOOK).await;
+        // A program that changes its rules all the time keeps this task busy for half of the time at most.
+        tokio::time::sleep(start.elapsed().min(LOOK / 4)).await;
+        tokio::select! {
+            () = shared.firewall_changed.notified() => {}
+            () = tokio::time::sleep(LOOK) => {}
+        }
     }
 }
 
 /// What stops it. `is_passed`: the kernel's rules have let it through, and are the same.
-async fn stopped(shared: &Shared, traffic: Traffic, is_passed: bool) -> Option<String> {
-    let passing = if is_passed { Ok(()) } else { let_through(shared, traffic).await };
+async fn stopped(shared: &Shared, traffic: Traffic, is_passed: bool, inserted: &mut Vec<String>) -> Option<String> {
+    let passing = if is_passed { Ok(()) } else { let_through(shared, traffic, inserted).await };
     match (passing, traffic) {
         (Ok(()), _) => legacy(traffic).await,
         (Err(error), Traffic::Pods(pods)) => {
@@ -68,7 +77,7 @@ async fn stopped(shared: &Shared, traffic: Traffic, is_passed: bool) -> Option<S
     }
 }
 
-async fn let_through(shared: &Shared, traffic: Traffic) -> Result<(), NetworkError> {
+async fn let_through(shared: &Shared, traffic: Traffic, inserted: &mut Vec<String>) -> Result<(), NetworkError> {
     for first in chains(&list(&["-j", "list", "chains"]).await?, traffic) {
         let table = list(&["-j", "-a", "list", "table", &first.family, &first.table]).await?;
         for (chain, rules) in passed(&first, &table) {
@@ -78,6 +87,7 @@ async fn let_through(shared: &Shared, traffic: Traffic) -> Result<(), NetworkErr
                 continue;
             }
             loaded?;
+            inserted.push(format!("rules for pods in chain {} of table {}", chain.name, chain.table));
             tracing::info!(
                 table = chain.table,
                 chain = chain.name,

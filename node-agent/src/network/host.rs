@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use async_trait::async_trait;
-use ipnetwork::{Ipv4Network, Ipv6Network};
-use tokio::sync::{mpsc, watch};
+use ipnetwork::{IpNetwork, Ipv4Network, Ipv6Network};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use xebec_api::family::Family;
 use xebec_node_plan::addresses::{Addresses, NodeV6};
@@ -16,7 +16,7 @@ use xebec_node_plan::encryption::State;
 use xebec_node_plan::ipam::{Ipam, IpamError};
 use xebec_node_plan::nft::{Changed, Endpoint, HostPort, Service, ServiceName};
 use xebec_node_plan::numbers::{addresses, number_of, ranges};
-use xebec_node_plan::routes::{host_device, pod_mac};
+use xebec_node_plan::routes::host_device;
 use xebec_node_plan::service_env;
 use xebec_proto::causes::chain;
 
@@ -24,10 +24,11 @@ use super::local_addresses::LocalAddresses;
 use super::names::KnownNames;
 use super::netlink::Netlink;
 use super::pod_addresses::PodAddresses;
+use super::pod_devices::PodDevices;
 use super::programmer::Programmer;
 use super::published::PublishedPorts;
-use super::veth::{self, PodDevice};
-use super::{NetworkError, NewPod, NftCommand, PodNetwork, encryption, firewall, overlay, own_addresses, sysctl};
+use super::warnings::Warnings;
+use super::{NetworkError, NewPod, NftCommand, PodNetwork, firewall, offenders, own_addresses, sysctl, veth};
 use crate::link::{NetworkUpdate, Uplink};
 use crate::saved::Saved;
 
@@ -56,7 +57,7 @@ pub struct NetworkConfig {
     pub node_name: String,
     /// Where addresses are kept.
     pub data_dir: PathBuf,
-    /// This node's addresses. Tunnels are between the first ones of nodes, which must be on one of their devices.
+    /// This node's addresses. Tunnels are between the first ones of nodes, which are on one of their devices or translated to one.
     pub node: Addresses,
     /// All pods of the cluster, unless it has IPv6 alone. Its ranges of IPv6 are told by the masters.
     pub cluster_cidr: Option<Ipv4Network>,
@@ -73,6 +74,15 @@ pub(super) struct Shared {
     pub(super) published: PublishedPorts,
     /// Where plugins have put pods.
     pub(super) pod_addresses: PodAddresses,
+    /// The pods that the agent has connected itself.
+    pub(super) pod_devices: PodDevices,
+    /// The pods that may open no more connections.
+    pub(super) over_share: watch::Sender<BTreeSet<IpAddr>>,
+    /// Whether the rules drop what pods send from addresses that are not theirs.
+    pub(super) enforces_sources: watch::Sender<bool>,
+    /// Wakes the task that lets pods through other programs' firewalls.
+    pub(super) firewall_changed: Notify,
+    pub(super) warnings: Warnings,
     pub(super) names: KnownNames,
     /// The addresses at which others can reach this machine.
     pub(super) machine: watch::Sender<BTreeSet<IpAddr>>,
@@ -93,7 +103,7 @@ pub(super) struct Shared {
 /// The network of this node. Dropping it stops the programming and leaves everything in place.
 pub struct Network {
     shared: Arc<Shared>,
-    tasks: [JoinHandle<()>; 4],
+    tasks: [JoinHandle<()>; 5],
 }
 
 impl Network {
@@ -111,12 +121,18 @@ impl Network {
         let (ready, services, names) = (watch::Sender::new(false), RwLock::default(), KnownNames::of(&saved_names));
         let machine = watch::Sender::new(own_addresses::of_machine(&netlink).await?);
         let (blocked, encryption) = (watch::Sender::new(None), watch::Sender::new(None));
+        let warnings = Warnings::new(&config.node_name, uplink.clone());
         let shared = Arc::new(Shared {
             config,
             netlink,
             ready,
             published,
             pod_addresses: PodAddresses::default(),
+            pod_devices: PodDevices::default(),
+            over_share: watch::Sender::default(),
+            enforces_sources: watch::Sender::default(),
+            firewall_changed: Notify::new(),
+            warnings,
             names,
             machine,
             blocked,
@@ -128,28 +144,36 @@ impl Network {
             services,
         });
         shared.listen_inside(LISTEN).await?;
-        let programmer = Programmer::new(shared.clone(), Box::new(NftCommand), uplink)?;
+        let mut programmer = Programmer::new(shared.clone(), Box::new(NftCommand), uplink).await?;
         programmer.prepare().await?;
-        // The kernel has this setting only once there are rules for connections.
-        if let Err(error) = sysctl::remember_half_closed() {
-            tracing::warn!(error = chain(&error), "connections that one side has closed end after a minute of silence");
+        // The kernel has these settings only once there are rules for connections.
+        for error in
+            [sysctl::set_conntrack_timeouts(), sysctl::enlarge_conntrack_table()].into_iter().filter_map(Result::err)
+        {
+            tracing::warn!(error = chain(&error), "connection tracking keeps a setting of the kernel");
         }
         let keeping = tokio::spawn(shared.names.clone().keep(saved_names));
         let has_rules = shared.config.makes != Makes::Nothing;
-        let passing = firewall::watch(shared.clone());
+        let passing = futures::future::join(firewall::watch(shared.clone()), offenders::watch(shared.clone()));
         let firewall = tokio::spawn(async move {
             if has_rules {
-                passing.await
+                passing.await;
             }
         });
         let addresses = tokio::spawn(own_addresses::watch(shared.netlink.clone(), shared.machine.clone()));
-        let tasks = [tokio::spawn(programmer.run(updates)), keeping, firewall, addresses];
+        let warnings = tokio::spawn(shared.warnings.clone().report_repairs());
+        let tasks = [tokio::spawn(programmer.run(updates)), keeping, firewall, addresses, warnings];
         Ok(Arc::new(Network { shared, tasks }))
     }
 
     /// The names that the masters tell.
     pub fn names(&self) -> KnownNames {
         self.shared.names.clone()
+    }
+
+    /// The last Warning events that the network has reported on the Node, oldest first, each as `Reason: message`.
+    pub fn recent_warnings(&self) -> Vec<String> {
+        self.shared.warnings.recent()
     }
 
     /// Who is on this node.
@@ -203,6 +227,7 @@ impl Network {
         let addresses = live.iter().filter_map(|(uid, address)| Some((uid.clone(), self.shared.number(*address)?)));
         let addresses: Vec<(String, Ipv4Addr)> = addresses.collect();
         let devices = addresses.iter().map(|(uid, _)| host_device(uid)).collect();
+        self.shared.pod_devices.adopt(&self.shared.config.data_dir, &addresses).await;
         self.shared.ipam().change(|ipam| ipam.adopt(addresses))?;
         veth::sweep(&self.shared.netlink, &devices).await
     }
@@ -226,6 +251,12 @@ impl Shared {
             (IpAddr::V6(address), None) => Some(number_of(address)),
             _ => None,
         }
+    }
+
+    /// The ranges of the cluster's pods, of the families that this node has.
+    pub(super) fn pod_ranges(&self) -> Vec<IpNetwork> {
+        let v6 = self.names.read().ranges_v6().filter(|_| sysctl::has_ipv6());
+        self.config.cluster_cidr.map(IpNetwork::V4).into_iter().chain(v6.map(|v6| v6.pods.into())).collect()
     }
 
     /// Has the node answer at an address for use inside it only.
@@ -303,13 +334,8 @@ impl PodNetwork for Network {
                 NetworkError::Exhausted { subnet: subnet.unwrap_or_default() }
             }
         })?;
-        let node_address = self.shared.config.node.first;
-        let mtu = overlay::mtu(&self.shared.netlink, node_address).await?;
-        let mtu = encryption::mtu(&self.shared.netlink, node_address, mtu).await?;
         let addresses = addresses(number, subnet_v6);
-        let (host_name, mac) = (host_device(pod.uid), pod_mac(number));
-        let device = PodDevice { host_name, mac, addresses, mtu, node_address };
-        veth::attach(&self.shared.netlink, netns, &device).await?;
+        self.shared.pod_devices.attach(&self.shared, pod.uid, (number, addresses), netns).await?;
         Ok(addresses)
     }
 
@@ -322,6 +348,7 @@ impl PodNetwork for Network {
 
     async fn detach(&self, pod_uid: &str) -> Result<(), NetworkError> {
         self.shared.published.publish(pod_uid, Vec::new())?;
+        self.shared.pod_devices.forget(pod_uid).await;
         veth::detach(&self.shared.netlink, pod_uid).await?;
         self.shared.ipam().change(|ipam| ipam.release(pod_uid))?;
         Ok(())

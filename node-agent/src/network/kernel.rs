@@ -18,6 +18,13 @@ const DEADLINE: Duration = Duration::from_secs(5);
 /// The kernel's messages have at most a few pages.
 const BUFFER: usize = 64 << 10;
 
+/// Runs a query on a thread that may block.
+pub(super) async fn blocking<T: Send + 'static>(
+    query: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(query).await.map_err(io::Error::other).flatten()
+}
+
 /// A socket in the network namespace of the thread that opened it. All calls block.
 pub(super) struct Kernel(OwnedFd);
 

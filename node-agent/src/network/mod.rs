@@ -12,6 +12,9 @@
 //!                          Network ◀── attach, detach, service_env ── pods
 //!                             └── names ──▶ crate::dns
 //! ```
+//!
+//! Other programs change the same kernel state. The programmer subscribes to the kernel's notifications, and restores what they remove:
+//! `links` everything but rules, `tables` the rules.
 
 mod announce;
 mod connect;
@@ -23,24 +26,32 @@ mod generation;
 mod health;
 mod host;
 mod kernel;
+mod links;
 mod local_addresses;
 mod names;
 mod namespace;
 mod netlink;
+mod notifications;
+mod offenders;
 mod overlay;
 mod own_addresses;
 mod page;
 mod pod_addresses;
+mod pod_devices;
 mod pod_network;
 mod programmer;
 mod proxy_status;
 mod published;
 mod ruleset;
+mod snapshot;
+mod standby;
 mod sysctl;
+mod tables;
 mod told_policy;
 pub mod uninstall;
 mod veth;
 mod view;
+mod warnings;
 mod wire;
 
 pub use connect::{PodDestination, connect};

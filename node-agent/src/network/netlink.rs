@@ -7,7 +7,7 @@ use futures::TryStreamExt;
 use ipnetwork::IpNetwork;
 use netlink_packet_route::AddressFamily;
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage, AddressScope, CacheInfo};
-use netlink_packet_route::link::{LinkAttribute, LinkMessage};
+use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
 use netlink_packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage};
 use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteScope, RouteType};
 use rtnetlink::{Handle, LinkMessageBuilder, LinkUnspec, RouteMessageBuilder};
@@ -45,6 +45,14 @@ impl Device {
             LinkAttribute::Mtu(mtu) => Some(*mtu),
             _ => None,
         })
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        self.message.header.flags.contains(LinkFlags::Up)
+    }
+
+    pub(super) fn is_in_group(&self, group: u32) -> bool {
+        self.message.attributes.contains(&LinkAttribute::Group(group))
     }
 
     pub(super) fn mac(&self) -> Option<&[u8]> {
@@ -157,6 +165,13 @@ impl Netlink {
     pub(super) async fn set_mtu(&self, index: u32, mtu: u32) -> Result<(), NetworkError> {
         let message = LinkMessageBuilder::<LinkUnspec>::new().index(index).mtu(mtu).build();
         self.handle.link().set(message).execute().await.map_err(failed(format!("set the MTU of device {index}")))
+    }
+
+    /// Sets one attribute of a device.
+    pub(super) async fn set_attribute(&self, index: u32, attribute: LinkAttribute) -> Result<(), NetworkError> {
+        let described = format!("set {attribute:?} of device {index}");
+        let message = LinkMessageBuilder::<LinkUnspec>::new().index(index).append_extra_attribute(attribute).build();
+        self.handle.link().set(message).execute().await.map_err(failed(described))
     }
 
     /// Removes a device, if it is there.
@@ -347,6 +362,14 @@ pub(super) fn ip_of(bytes: &[u8]) -> Option<IpAddr> {
 pub(super) fn output(route: &RouteMessage) -> Option<u32> {
     route.attributes.iter().find_map(|attribute| match attribute {
         RouteAttribute::Oif(index) => Some(*index),
+        _ => None,
+    })
+}
+
+/// The address from which the node itself sends by this route, if the route names one.
+pub(super) fn source(route: &RouteMessage) -> Option<IpAddr> {
+    route.attributes.iter().find_map(|attribute| match attribute {
+        RouteAttribute::PrefSource(address) => ip(address),
         _ => None,
     })
 }

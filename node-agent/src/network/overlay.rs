@@ -1,7 +1,7 @@
 //! The VXLAN device, and the entries by which other nodes' pods are reached.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnetwork::{IpNetwork, Ipv4Network};
 use netlink_packet_route::AddressFamily;
@@ -20,18 +20,30 @@ use xebec_node_plan::routes::{
 };
 
 use super::netlink::{
-    Device, Netlink, destination, failed, in_main_table, ip, ip_of, link_route, neighbour, output, route_to,
+    Device, Netlink, destination, failed, in_main_table, ip, ip_of, link_route, neighbour, output, route_to, source,
     unreachable_route, whole,
 };
+use super::snapshot::Snapshot;
 use super::{NetworkError, sysctl};
 
 /// When the node's address is on no device, its packets are taken to have Ethernet's size.
 const DEFAULT_MTU: u32 = 1500;
 
+/// Whether the node's address is on one of its devices. The kernel sends from no other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AddressPresence {
+    Present,
+    /// It was there, and may come back.
+    Lost,
+    /// This agent has not seen it yet: it may be that of a NAT gateway.
+    NeverSeen,
+}
+
 /// What the overlay is to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Overlay<'a> {
     pub(super) node_address: IpAddr,
+    pub(super) presence: AddressPresence,
     pub(super) subnet: Ipv4Network,
     /// All ranges of services.
     pub(super) services: &'a [IpNetwork],
@@ -44,6 +56,17 @@ impl Overlay<'_> {
     fn addresses(&self) -> Addresses {
         addresses(overlay_address(self.subnet), self.v6.map(|v6| v6.subnet))
     }
+
+    /// The address from which VXLAN packets are sent; absent where the kernel chooses it.
+    fn tunnel_source(&self) -> Option<IpAddr> {
+        Some(self.node_address).filter(|_| self.presence != AddressPresence::NeverSeen)
+    }
+
+    /// The address from which the node connects to a range of Services. Of IPv6 the kernel takes the one on the overlay's device; the node
+    /// may have no other.
+    fn source_for(&self, services: IpAddr) -> Option<IpAddr> {
+        Some(self.node_address).filter(|_| services.is_ipv4() && self.presence == AddressPresence::Present)
+    }
 }
 
 /// The largest packet of a pod that fits through the overlay.
@@ -53,34 +76,40 @@ pub(super) async fn mtu(netlink: &Netlink, node_address: IpAddr) -> Result<u32, 
     Ok(link.saturating_sub(overlay_overhead(node_address)))
 }
 
-/// Makes the device, its addresses and the routes of the node's own pods.
-pub(super) async fn ensure(netlink: &Netlink, overlay: &Overlay<'_>) -> Result<(), NetworkError> {
-    let index = ensure_device(netlink, overlay).await?;
-    sysctl::check_source_loosely(OVERLAY_DEVICE)?;
+/// Makes the device, its addresses and the routes of the node's own pods, as far as `found` lacks them. Returns what it has changed.
+pub(super) async fn ensure(
+    netlink: &Netlink,
+    found: &Snapshot,
+    overlay: &Overlay<'_>,
+) -> Result<Vec<String>, NetworkError> {
+    let mut changed = Vec::new();
+    if !netlink.device(OVERLAY_DEVICE).await?.is_some_and(|device| fits(&device, overlay)) {
+        netlink.delete(OVERLAY_DEVICE).await?;
+        create(netlink, overlay).await?;
+        changed.push(format!("device {OVERLAY_DEVICE}"));
+    }
+    changed.extend(sysctl::forward_from(OVERLAY_DEVICE)?);
     if overlay.v6.is_some() {
-        sysctl::take_no_advice(OVERLAY_DEVICE)?;
+        changed.extend(sysctl::enable_ipv6(OVERLAY_DEVICE)?);
     }
-    for address in overlay.addresses().all() {
-        netlink.set_address(index, address).await?;
-    }
-    netlink.set_up(index).await?;
+    changed.extend(found.bring_up(netlink, OVERLAY_DEVICE, overlay.addresses()).await?);
     for range in ranges(overlay.subnet, overlay.v6.map(|v6| v6.subnet)) {
-        netlink.set_route(unreachable_route(range.network(), range.prefix())).await?;
+        if !found.is_unreachable(range) {
+            netlink.set_route(unreachable_route(range.network(), range.prefix())).await?;
+            changed.push(format!("route to {range}"));
+        }
     }
-    Ok(())
+    Ok(changed)
 }
 
-async fn ensure_device(netlink: &Netlink, overlay: &Overlay<'_>) -> Result<u32, NetworkError> {
-    if let Some(device) = netlink.device(OVERLAY_DEVICE).await? {
-        if fits(&device, overlay) {
-            return Ok(device.index);
-        }
-        netlink.delete(OVERLAY_DEVICE).await?;
-    }
+async fn create(netlink: &Netlink, overlay: &Overlay<'_>) -> Result<(), NetworkError> {
     let message = LinkVxlan::new(OVERLAY_DEVICE, OVERLAY_ID);
-    let message = match overlay.node_address {
-        IpAddr::V4(address) => message.local(address),
-        IpAddr::V6(address) => message.local6(address),
+    // The unspecified address still decides the tunnel's family.
+    let message = match overlay.tunnel_source() {
+        Some(IpAddr::V4(address)) => message.local(address),
+        Some(IpAddr::V6(address)) => message.local6(address),
+        None if overlay.node_address.is_ipv4() => message.local(Ipv4Addr::UNSPECIFIED),
+        None => message.local6(Ipv6Addr::UNSPECIFIED),
     };
     let message = message
         .port(OVERLAY_PORT)
@@ -88,19 +117,22 @@ async fn ensure_device(netlink: &Netlink, overlay: &Overlay<'_>) -> Result<u32, 
         .address(overlay_mac(overlay.subnet).to_vec())
         .mtu(mtu(netlink, overlay.node_address).await?)
         .build();
-    let created = netlink.create(OVERLAY_DEVICE, message).await;
-    created.map_err(failed(format!("create device {OVERLAY_DEVICE}")))?;
-    Ok(netlink.existing(OVERLAY_DEVICE).await?.index)
+    netlink.create(OVERLAY_DEVICE, message).await.map_err(failed(format!("create device {OVERLAY_DEVICE}")))
 }
 
 /// Whether the device is as a new one would be.
 fn fits(device: &Device, overlay: &Overlay<'_>) -> bool {
     let local = |info: &InfoVxlan| match info {
-        InfoVxlan::Local(local) => IpAddr::V4(*local) == overlay.node_address,
-        InfoVxlan::Local6(local) => IpAddr::V6(*local) == overlay.node_address,
+        InfoVxlan::Local(local) => Some(IpAddr::V4(*local)),
+        InfoVxlan::Local6(local) => Some(IpAddr::V6(*local)),
+        _ => None,
+    };
+    let is_vxlan = |info: &LinkInfo| match info {
+        LinkInfo::Data(InfoData::Vxlan(infos)) => {
+            infos.contains(&InfoVxlan::Id(OVERLAY_ID)) && infos.iter().find_map(local) == overlay.tunnel_source()
+        }
         _ => false,
     };
-    let is_vxlan = |info: &LinkInfo| matches!(info, LinkInfo::Data(InfoData::Vxlan(infos)) if infos.iter().any(local));
     let from_here = device.message.attributes.iter().any(|attribute| match attribute {
         LinkAttribute::LinkInfo(infos) => infos.iter().any(is_vxlan),
         _ => false,
@@ -108,8 +140,12 @@ fn fits(device: &Device, overlay: &Overlay<'_>) -> bool {
     from_here && device.mac() == Some(&overlay_mac(overlay.subnet))
 }
 
-/// Makes the entries those of `peers` and of services, and no others.
-pub(super) async fn reconcile(netlink: &Netlink, overlay: &Overlay<'_>, peers: &[Peer]) -> Result<(), NetworkError> {
+/// Makes the entries those of `peers` and of services, and no others. Returns what it has changed.
+pub(super) async fn reconcile(
+    netlink: &Netlink,
+    overlay: &Overlay<'_>,
+    peers: &[Peer],
+) -> Result<Vec<String>, NetworkError> {
     let index = netlink.existing(OVERLAY_DEVICE).await?.index;
     let observed = observe(netlink, index, overlay).await?;
     let subnet_v6 = |peer: &Peer| peer.subnet_v6.filter(|_| overlay.v6.is_some());
@@ -117,14 +153,26 @@ pub(super) async fn reconcile(netlink: &Netlink, overlay: &Overlay<'_>, peers: &
     let services = overlay.services.iter().map(|range| (range.network(), range.prefix()));
     let mut wanted = entries(&peers);
     wanted.extend(services.map(|(network, prefix)| OverlayEntry::Services { network, prefix }));
-    for change in changes(&observed, &wanted) {
+    let changes = changes(&observed, &wanted);
+    for change in &changes {
         tracing::debug!(?change, "overlay");
-        match change {
+        match *change {
             OverlayChange::Add(entry) => add(netlink, index, overlay, entry).await?,
             OverlayChange::Remove(entry) => remove(netlink, index, entry).await?,
         }
     }
-    Ok(())
+    Ok(changes.iter().map(describe).collect())
+}
+
+fn describe(change: &OverlayChange) -> String {
+    let (OverlayChange::Add(entry) | OverlayChange::Remove(entry)) = change;
+    match entry {
+        OverlayEntry::Forwarding { underlay, .. } => format!("forwarding entry for {underlay}"),
+        OverlayEntry::Neighbour { address, .. } => format!("neighbour {address}"),
+        OverlayEntry::Route { network, prefix, .. } | OverlayEntry::Services { network, prefix } => {
+            format!("route to {network}/{prefix}")
+        }
+    }
 }
 
 async fn add(netlink: &Netlink, index: u32, overlay: &Overlay<'_>, entry: OverlayEntry) -> Result<(), NetworkError> {
@@ -143,9 +191,7 @@ async fn add(netlink: &Netlink, index: u32, overlay: &Overlay<'_>, entry: Overla
             netlink.set_route(route).await
         }
         OverlayEntry::Services { network, prefix } => {
-            // Of the node's addresses of IPv6 the kernel takes the one on this device; it may have no other.
-            let source = Some(overlay.node_address).filter(|_| network.is_ipv4());
-            netlink.set_route(link_route(network, prefix, index, source)).await
+            netlink.set_route(link_route(network, prefix, index, overlay.source_for(network))).await
         }
     }
 }
@@ -192,11 +238,18 @@ async fn observe(netlink: &Netlink, index: u32, overlay: &Overlay<'_>) -> Result
     let forwarding = forwarding.map(|(underlay, mac)| OverlayEntry::Forwarding { mac, underlay });
     let neighbours = neighbours.iter().filter(ours).filter_map(known);
     let neighbours = neighbours.map(|(address, mac)| OverlayEntry::Neighbour { address, mac });
-    let routes = routes.iter().filter_map(|message| observed_route(index, message));
+    // A route to Services with another source counts as missing, and is replaced.
+    let has_wrong_source = |route: &RouteMessage| {
+        let to = |range: &&IpNetwork| destination(route) == Some(range.network());
+        overlay.services.iter().find(to).is_some_and(|range| source(route) != overlay.source_for(range.network()))
+    };
+    let routes = routes.iter().filter(|route| !has_wrong_source(route));
+    let routes = routes.filter_map(|message| observed_route(index, message));
     Ok(forwarding.chain(neighbours).chain(routes).collect())
 }
 
-fn known(message: &NeighbourMessage) -> Option<(IpAddr, [u8; 6])> {
+/// The address and the MAC of a neighbour or forwarding entry.
+pub(super) fn known(message: &NeighbourMessage) -> Option<(IpAddr, [u8; 6])> {
     let address = message.attributes.iter().find_map(|attribute| match attribute {
         NeighbourAttribute::Destination(NeighbourAddress::Inet(address)) => Some((*address).into()),
         NeighbourAttribute::Destination(NeighbourAddress::Inet6(address)) => Some((*address).into()),

@@ -1,7 +1,10 @@
 //! The task that programs what the masters say, and acknowledges it.
 //!
 //! It takes everything that waits, programs it in one transaction, and reports the generation. When something fails it tries
-//! the whole state again after a moment, for then nobody knows what the kernel has.
+//! the whole state again after a moment, for then nobody knows what the kernel has. Between changes it restores what other programs
+//! have removed (`repair.rs`).
+
+mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -13,7 +16,8 @@ use ipnetwork::{IpNetwork, Ipv4Network};
 use tokio::sync::{mpsc, watch};
 use xebec_api::family::Family;
 use xebec_node_plan::addresses::NodeV6;
-use xebec_node_plan::dns::{LISTEN_V6, led_here, own_service_name};
+use xebec_node_plan::dns::{led_here, own_service_name};
+use xebec_node_plan::nft::guard::{self, ForgedSources};
 use xebec_node_plan::nft::{
     Changed, HostPorts, Networks, NodeNetwork, Removed, Rules, Service, ServiceName, TABLE, Transaction,
 };
@@ -21,15 +25,16 @@ use xebec_node_plan::numbers::{NOBODY, is_number};
 use xebec_node_plan::policy;
 
 use super::conntrack::{self, Flow};
-use super::encryption::{self, Encryption};
 use super::health::HealthChecks;
 use super::host::{Makes, Shared};
-use super::overlay::{self, Overlay};
+use super::links::{Links, Routing, Wanted};
 use super::pod_addresses::KnownAddresses;
 use super::proxy_status::ProxyStatus;
+use super::tables::Tables;
 use super::view::{Misfit, PendingChanges, View};
-use super::{NetworkError, RulesetWriter, announce, sysctl};
+use super::{NetworkError, RulesetWriter, encryption, sysctl};
 use crate::link::{NetworkUpdate, Uplink};
+use repair::Repairs;
 
 /// At most so many changes go into one transaction.
 const BATCH: usize = 8192;
@@ -37,29 +42,35 @@ const RETRY: Duration = Duration::from_secs(1);
 
 pub(super) struct Programmer {
     shared: Arc<Shared>,
-    writer: Box<dyn RulesetWriter>,
+    tables: Tables,
+    links: Links,
+    repairs: Repairs,
     uplink: Uplink,
     view: View,
     host_ports: watch::Receiver<HostPorts>,
     pod_addresses: watch::Receiver<KnownAddresses>,
     machine: watch::Receiver<BTreeSet<IpAddr>>,
-    /// The last change of these addresses that the policies know.
+    over_share: watch::Receiver<BTreeSet<IpAddr>>,
+    /// The pods that the rules limit.
+    limited: BTreeSet<IpAddr>,
+    /// The last change of pods' addresses that the policies know.
     addresses_change: Option<u64>,
     health: HealthChecks,
     status: Option<ProxyStatus>,
-    encryption: Encryption,
+    /// Whether the network has been programmed for pods. The node is ready if it is, and nothing waits too long for a repair.
+    is_set_up: bool,
     /// The rules of each family, IPv4 first. Absent when the kernel's state is not known: at the start, and after a failure.
     programmed: Option<Vec<Rules>>,
 }
 
 impl Programmer {
-    pub(super) fn new(
+    pub(super) async fn new(
         shared: Arc<Shared>,
         writer: Box<dyn RulesetWriter>,
         uplink: Uplink,
     ) -> Result<Programmer, NetworkError> {
         let (host_ports, pod_addresses) = (shared.published.subscribe(), shared.pod_addresses.subscribe());
-        let machine = shared.machine.subscribe();
+        let (machine, over_share) = (shared.machine.subscribe(), shared.over_share.subscribe());
         let is_of_ipv6 = shared.config.cluster_cidr.is_none();
         let view = View::new(&shared.config.node_name, shared.names.clone()).of_ipv6(is_of_ipv6);
         // Where somebody else leads to Services, he is asked.
@@ -69,36 +80,44 @@ impl Programmer {
                 (HealthChecks::of_node(shared.ready.subscribe()), Some(ProxyStatus::open(shared.names.clone())))
             }
         };
-        let encryption = Encryption::load(&shared.config.data_dir, uplink.clone())?;
+        let links = Links::new(shared.clone(), uplink.clone())?;
+        let tables = Tables::new(shared.clone(), writer).await;
         Ok(Programmer {
             shared,
-            writer,
+            tables,
+            links,
+            repairs: Repairs::new(),
             uplink,
             view,
             host_ports,
             pod_addresses,
             machine,
+            over_share,
+            limited: BTreeSet::new(),
             addresses_change: None,
             health,
             status,
-            encryption,
+            is_set_up: false,
             programmed: None,
         })
     }
 
-    /// Rules from an earlier life stay until the masters have said what there should be; else translation starts empty.
-    pub(super) async fn prepare(&self) -> Result<(), NetworkError> {
+    /// Rules from an earlier life stay until the masters have said what there should be; else translation starts empty, and pods
+    /// are isolated.
+    pub(super) async fn prepare(&mut self) -> Result<(), NetworkError> {
         if self.shared.config.makes == Makes::Nothing {
-            return match self.writer.load(&without_rules(sysctl::has_ipv6())).await {
+            return match self.tables.load(&without_rules(sysctl::has_ipv6())).await {
                 // Whoever has no nft has no rules either.
                 Err(NetworkError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Ok(()),
                 done => done,
             };
         }
-        if self.writer.exists().await? {
+        if self.tables.exists().await? {
             return Ok(());
         }
-        self.writer.replace(&Rules::new(self.here(None)).whole()).await
+        let empty = Rules::new(self.here(None)).whole();
+        self.tables.load(&empty).await?;
+        self.tables.close_missing_policies().await
     }
 
     /// Runs until the link is gone.
@@ -106,7 +125,7 @@ impl Programmer {
         let mut batch = Vec::new();
         let mut failed = false;
         loop {
-            let wait = if failed { RETRY } else { self.encryption.due_in().max(RETRY) };
+            let wait = if failed { RETRY } else { self.links.encryption_due_in().max(RETRY) };
             tokio::select! {
                 received = updates.recv_many(&mut batch, BATCH) => if received == 0 {
                     return;
@@ -114,23 +133,25 @@ impl Programmer {
                 Ok(()) = self.host_ports.changed() => {}
                 Ok(()) = self.pod_addresses.changed() => {}
                 Ok(()) = self.machine.changed() => {}
+                Ok(()) = self.over_share.changed() => {}
+                () = self.repairs.due(&mut self.links, &mut self.tables) => {}
                 () = tokio::time::sleep(wait) => {}
             }
             self.view.set_machine_addresses(self.machine.borrow_and_update().clone());
             batch.drain(..).for_each(|update| self.view.take(update));
             self.report_misfit();
-            failed = match self.program().await {
+            self.find_damage().await;
+            let programmed = self.program().await;
+            failed = match &programmed {
                 Ok(()) => false,
                 Err(error) => {
                     self.programmed = None;
                     self.status.iter().for_each(ProxyStatus::failed);
-                    tracing::warn!(
-                        error = &error as &dyn std::error::Error,
-                        "cannot program the network; trying again"
-                    );
+                    tracing::warn!(error = error as &dyn std::error::Error, "cannot program the network; trying again");
                     true
                 }
             };
+            self.finish_repairs(programmed).await;
         }
     }
 
@@ -151,7 +172,7 @@ impl Programmer {
         let start = Instant::now();
         self.shared.publish_services(self.view.services(), &due.services);
         if self.shared.config.makes == Makes::Nothing {
-            self.set_ready(true);
+            self.set_up(true);
             self.uplink.network_applied(due.generation);
             return Ok(());
         }
@@ -163,22 +184,33 @@ impl Programmer {
         let here = self.families(subnet, v6);
         // Rules for another place are made anew, all of them.
         self.programmed = self.programmed.take().filter(|rules| rules.iter().map(Rules::here).eq(&here));
+        if self.shared.enforces_sources.send_replace(self.view.enforces_sources) != self.view.enforces_sources {
+            self.programmed = None;
+        }
         self.update_health_checks(&here, &due);
         let has_changed = due.nodes || !due.services.is_empty() || self.programmed.is_none();
-        if due.nodes || self.programmed.is_none() || self.encryption.due_in().is_zero() {
+        if due.nodes || self.programmed.is_none() || self.links.encryption_due_in().is_zero() {
             self.program_overlay(&here, subnet, v6).await?;
         }
         let change = self.take_pod_addresses();
         self.program_policies(&here).await?;
         self.program_services(&here, &due).await?;
+        self.limit_connections(&here).await?;
+        self.renew_standby(&here).await;
         self.shared.pod_addresses.confirm(change);
-        self.set_ready(subnet.is_some() || self.shared.config.makes != Makes::All);
+        self.set_up(subnet.is_some() || self.shared.config.makes != Makes::All);
         self.uplink.network_applied(due.generation);
         self.status.iter().for_each(|status| status.written(has_changed.then(|| start.elapsed())));
         Ok(())
     }
 
-    fn set_ready(&self, is_ready: bool) {
+    fn set_up(&mut self, is_set_up: bool) {
+        self.is_set_up = is_set_up;
+        self.publish_readiness();
+    }
+
+    fn publish_readiness(&self) {
+        let is_ready = self.is_set_up && !self.repairs.has_failed();
         self.shared.ready.send_if_modified(|ready| std::mem::replace(ready, is_ready) != is_ready);
     }
 
@@ -197,42 +229,28 @@ impl Programmer {
         subnet: Option<Ipv4Network>,
         v6: Option<NodeV6>,
     ) -> Result<(), NetworkError> {
-        if v6.is_some() {
-            sysctl::forward_packets_v6()?;
-            self.shared.listen_inside(LISTEN_V6).await?;
+        let is_built_in = self.shared.config.makes == Makes::All;
+        if !is_built_in && !self.view.announced().is_empty() {
+            tracing::warn!("nobody answers for addresses of load balancers where plugins make the network");
         }
-        if self.shared.config.makes != Makes::All {
-            if !self.view.announced().is_empty() {
-                tracing::warn!("nobody answers for addresses of load balancers where plugins make the network");
-            }
-        } else if let Some(subnet) = subnet {
-            self.program_ways(here, subnet, v6).await?;
-        }
+        let routing = subnet.filter(|_| is_built_in).map(|subnet| self.routing(here, subnet, v6.is_some()));
+        self.links.program(Wanted { v6, routing }).await?;
         self.shared.v6.send_if_modified(|known| std::mem::replace(known, v6) != v6);
         Ok(())
     }
 
-    /// To pods of other nodes and to services, and for others to the addresses that this node answers for.
-    async fn program_ways(
-        &mut self,
-        here: &[NodeNetwork],
-        subnet: Ipv4Network,
-        v6: Option<NodeV6>,
-    ) -> Result<(), NetworkError> {
-        let own = (subnet, v6.map(|v6| v6.subnet));
-        self.shared.set_subnet(own)?;
+    fn routing(&self, here: &[NodeNetwork], subnet: Ipv4Network, has_v6: bool) -> Routing {
         let config = &self.shared.config;
         let here = here.iter().filter(|here| here.subnet.is_some());
         let services: Vec<IpNetwork> = here.flat_map(|here| &here.networks.services).copied().collect();
-        let overlay = Overlay { node_address: config.node.first, subnet, services: &services, v6 };
-        overlay::ensure(&self.shared.netlink, &overlay).await?;
-        let (asked, peers) = (self.view.encryption(), self.view.peers(&config.node_name));
-        let peers = self.encryption.program(&self.shared, asked, own, &peers).await;
-        encryption::fit_overlay(&self.shared.netlink, config.node.first).await?;
-        overlay::reconcile(&self.shared.netlink, &overlay, &peers).await?;
-        let has = |address: &&IpAddr| if address.is_ipv4() { config.cluster_cidr.is_some() } else { v6.is_some() };
-        let announced = self.view.announced().iter().filter(has).copied().collect();
-        announce::reconcile(&self.shared.netlink, config.node, &announced).await
+        let has = |address: &&IpAddr| if address.is_ipv4() { config.cluster_cidr.is_some() } else { has_v6 };
+        Routing {
+            subnet,
+            services,
+            peers: self.view.peers(&config.node_name),
+            encryption: self.view.encryption().map(str::to_owned),
+            announced: self.view.announced().iter().filter(has).copied().collect(),
+        }
     }
 
     /// Before services lead anybody to a pod that has just been isolated.
@@ -247,7 +265,7 @@ impl Programmer {
             Some(_) => self.view.policies.take_changes(),
             None => self.view.policies.whole(here.iter().map(|here| here.networks.services.as_slice())),
         };
-        if script.is_empty() { Ok(()) } else { self.writer.load(&script).await }
+        if script.is_empty() { Ok(()) } else { self.tables.load(&script).await }
     }
 
     /// Load balancers learn where endpoints are.
@@ -276,9 +294,9 @@ impl Programmer {
         Ok(())
     }
 
-    async fn change(&self, transaction: Transaction, here: &NodeNetwork) -> Result<(), NetworkError> {
+    async fn change(&mut self, transaction: Transaction, here: &NodeNetwork) -> Result<(), NetworkError> {
         if !transaction.is_empty() {
-            self.writer.change(&transaction).await?;
+            self.tables.change(&transaction).await?;
         }
         forget_removed(transaction, here).await;
         Ok(())
@@ -297,7 +315,8 @@ impl Programmer {
             rules
         };
         let programmed: Vec<Rules> = here.iter().map(program).collect();
-        self.writer.replace(&programmed.iter().map(Rules::whole).collect::<String>()).await?;
+        let script = self.services_script(&programmed);
+        self.tables.load(&script).await?;
         for rules in &programmed {
             // What went while nobody looked is not in any transaction.
             let (endpoints, pods) = (rules.udp_endpoints(), rules.here().networks.cluster);
@@ -306,6 +325,40 @@ impl Programmer {
         }
         self.programmed = Some(programmed);
         Ok(())
+    }
+
+    /// The script that replaces the Services' tables, with the rules that check what pods and other machines send.
+    fn services_script(&self, programmed: &[Rules]) -> String {
+        let forged = if self.view.enforces_sources { ForgedSources::Drop } else { ForgedSources::Report };
+        let table = |rules: &Rules| {
+            let (family, pods) = (rules.here().family(), rules.here().networks.cluster);
+            let mut parts =
+                vec![rules.whole(), guard::connection_limit(family), guard::over_share(family, &self.limited)];
+            if self.shared.config.makes == Makes::All {
+                parts.extend([guard::source_checks(pods, forged), guard::overlay_checks(pods)]);
+            }
+            parts.concat()
+        };
+        programmed.iter().map(table).collect()
+    }
+
+    async fn limit_connections(&mut self, here: &[NodeNetwork]) -> Result<(), NetworkError> {
+        let pods = self.over_share.borrow_and_update().clone();
+        if pods == self.limited {
+            return Ok(());
+        }
+        self.limited = pods;
+        let script: String = here.iter().map(|here| guard::over_share(here.family(), &self.limited)).collect();
+        self.tables.load(&script).await
+    }
+
+    /// Makes the standby copies where there are none. The ordinary tables must be up to date.
+    async fn renew_standby(&mut self, here: &[NodeNetwork]) {
+        if self.tables.needs_standby() {
+            let policies = self.view.policies.whole(here.iter().map(|here| here.networks.services.as_slice()));
+            let services = self.services_script(self.programmed.as_deref().unwrap_or_default());
+            self.tables.start_standby(&[policies, services].concat()).await;
+        }
     }
 
     /// The addresses from which other nodes send, in clear text and encrypted. Where plugins make the network, that is for them to see to.

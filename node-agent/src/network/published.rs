@@ -2,6 +2,7 @@
 //! programmer.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
@@ -25,6 +26,11 @@ impl PublishedPorts {
 
     pub(super) fn subscribe(&self) -> watch::Receiver<HostPorts> {
         self.current.subscribe()
+    }
+
+    /// The pods, by address, that a port at loopback leads to.
+    pub(super) fn behind_loopback(&self) -> BTreeSet<IpAddr> {
+        self.current.borrow().all().iter().filter(|port| port.is_at_loopback()).map(|port| port.to.address).collect()
     }
 
     /// Gives a pod these ports and no others.

@@ -11,9 +11,9 @@ use xebec_node_plan::nft::{TABLE, Transaction};
 use super::NetworkError;
 
 /// Ten thousand services load in less than a second; a machine that is short of everything gets much more.
-const DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const DEADLINE: Duration = Duration::from_secs(30);
 /// How much of nft's complaint is kept.
-const MESSAGE: usize = 1024;
+pub(super) const MESSAGE: usize = 1024;
 
 /// Who writes the rules. Each call takes effect as a whole or not at all.
 #[async_trait]

@@ -102,7 +102,8 @@ mod tests {
     use xebec_node_plan::addresses::{Addresses, NodeV6, RangesV6};
     use xebec_node_plan::dns::{LISTEN, LISTEN_V6};
 
-    use super::super::overlay::{self, Overlay};
+    use super::super::overlay::{self, AddressPresence, Overlay};
+    use super::super::snapshot::Snapshot;
     use super::*;
 
     const NODE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -174,7 +175,9 @@ mod tests {
         let ranges = RangesV6 { pods: "fd00:42::/56".parse().unwrap(), services: "fd00:43::/112".parse().unwrap() };
         let v6 = NodeV6 { ranges, subnet: "fd00:42:0:3::/64".parse().unwrap() };
         let v6 = Some(v6).filter(|_| sysctl::has_ipv6());
-        overlay::ensure(netlink, &Overlay { node_address: NODE.into(), subnet, services: &[], v6 }).await.unwrap();
+        let overlay =
+            Overlay { node_address: NODE.into(), presence: AddressPresence::Present, subnet, services: &[], v6 };
+        overlay::ensure(netlink, &Snapshot::default(), &overlay).await.unwrap();
         let node = Addresses { first: NODE.into(), v6: v6.map(|_| NODE_V6) };
         let announced = ["192.0.2.100", "2001:db8::100"].map(|address| address.parse::<IpAddr>().unwrap());
         let announced: BTreeSet<IpAddr> =

@@ -7,21 +7,30 @@
 //! ```
 //!
 //! An address of IPv6 is led in the same way, with fe80::1 for a gateway. A cluster of IPv6 alone has nothing else.
+//!
+//! The route of IPv4 names the node's address as the source of what the node itself sends. The kernel deletes such a route with that
+//! address, so a second one without a source stands behind it.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::RawFd;
 use std::path::Path;
 
-use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkMessage};
-use netlink_packet_route::route::RouteAttribute;
+use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkMessage};
+use netlink_packet_route::route::{RouteAttribute, RouteMessage};
 use rtnetlink::{LinkMessageBuilder, LinkUnspec, LinkVeth};
 use xebec_api::family::Family;
 use xebec_node_plan::addresses::Addresses;
-use xebec_node_plan::routes::{GATEWAY, GATEWAY_MAC, GATEWAY_V6, HOST_DEVICE_PREFIX, POD_DEVICE, host_device};
+use xebec_node_plan::routes::{
+    GATEWAY, GATEWAY_MAC, GATEWAY_V6, HOST_DEVICE_PREFIX, POD_DEVICE, POD_DEVICE_GROUP, host_device,
+};
 
-use super::netlink::{Netlink, failed, is_errno, link_route, route_to, whole};
+use super::netlink::{Device, Netlink, failed, is_errno, link_route, route_to, whole};
+use super::snapshot::Snapshot;
 use super::{NetworkError, namespace, sysctl};
+
+/// The metric of the route without a source.
+const FALLBACK: u32 = 1;
 
 /// What a pod's device is to be.
 #[derive(Debug, Clone)]
@@ -30,8 +39,11 @@ pub(super) struct PodDevice {
     pub(super) mac: [u8; 6],
     pub(super) addresses: Addresses,
     pub(super) mtu: u32,
-    /// Source of what the node itself sends to the pod over IPv4. Over IPv6 that is its own address in the range of its pods.
-    pub(super) node_address: IpAddr,
+    /// Source of what the node itself sends to the pod over IPv4, while the node has its address. Over IPv6 that is its own address in the
+    /// range of its pods.
+    pub(super) node_address: Option<IpAddr>,
+    /// Whether the cluster is known to have no IPv6.
+    pub(super) refuses_v6: bool,
 }
 
 impl PodDevice {
@@ -40,8 +52,8 @@ impl PodDevice {
     }
 }
 
-/// Connects the namespace at `netns`.
-pub(super) async fn attach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<(), NetworkError> {
+/// Connects the namespace at `netns`. Returns the device's MTU, which one that exists already keeps.
+pub(super) async fn attach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<u32, NetworkError> {
     let inside = device.clone();
     let created = namespace::within(netns, move |host| configure_pod(host, inside)).await?;
     if !created {
@@ -53,7 +65,16 @@ pub(super) async fn attach(netlink: &Netlink, netns: &Path, device: &PodDevice) 
             return Err(NetworkError::NoDevice(device.host_name.clone()));
         }
     }
-    configure_host(netlink, device).await
+    let host_end = netlink.existing(&device.host_name).await?;
+    let device = PodDevice { mtu: host_end.mtu().unwrap_or(device.mtu), ..device.clone() };
+    configure_host(netlink, &Snapshot::default(), &host_end, &device).await?;
+    Ok(device.mtu)
+}
+
+/// Connects a pod again whose device has disappeared from the node. If it was only renamed or moved, the pod still has the other end.
+pub(super) async fn reattach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<(), NetworkError> {
+    namespace::within(netns, |_| async { Netlink::open()?.delete(POD_DEVICE).await }).await?;
+    attach(netlink, netns, device).await.map(drop)
 }
 
 /// In a new namespace, nobody is reached at loopback. Plugins leave that to whoever calls them.
@@ -93,7 +114,7 @@ async fn configure_pod(host: RawFd, device: PodDevice) -> Result<bool, NetworkEr
     }
     let index = netlink.existing(POD_DEVICE).await?.index;
     if device.has_v6() {
-        sysctl::take_no_advice(POD_DEVICE)?;
+        sysctl::enable_ipv6(POD_DEVICE)?;
     }
     for address in device.addresses.all() {
         netlink.set_address(index, address).await?;
@@ -122,6 +143,7 @@ fn pair(host: RawFd, device: &PodDevice) -> LinkMessage {
         .name(device.host_name.clone())
         .address(GATEWAY_MAC.to_vec())
         .mtu(device.mtu)
+        .link_group(POD_DEVICE_GROUP)
         .setns_by_fd(host)
         .build();
     LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
@@ -132,17 +154,53 @@ fn pair(host: RawFd, device: &PodDevice) -> LinkMessage {
         .build()
 }
 
-async fn configure_host(netlink: &Netlink, device: &PodDevice) -> Result<(), NetworkError> {
-    let index = netlink.existing(&device.host_name).await?.index;
-    sysctl::check_source_loosely(&device.host_name)?;
+/// Sets what the node's end lacks according to `found`, and returns what that was.
+pub(super) async fn configure_host(
+    netlink: &Netlink,
+    found: &Snapshot,
+    host_end: &Device,
+    device: &PodDevice,
+) -> Result<Vec<String>, NetworkError> {
+    let (index, name) = (host_end.index, &device.host_name);
+    let mut changed = sysctl::forward_from(name)?;
     if device.has_v6() {
-        sysctl::take_no_advice(&device.host_name)?;
+        changed.extend(sysctl::enable_ipv6(name)?);
+    } else if device.refuses_v6 {
+        changed.extend(sysctl::disable_ipv6(name)?);
     }
-    netlink.set_up(index).await?;
+    let attributes = [
+        (host_end.is_in_group(POD_DEVICE_GROUP), LinkAttribute::Group(POD_DEVICE_GROUP), "group"),
+        (host_end.mac() == Some(&GATEWAY_MAC), LinkAttribute::Address(GATEWAY_MAC.to_vec()), "MAC address"),
+        (host_end.mtu() == Some(device.mtu), LinkAttribute::Mtu(device.mtu), "MTU"),
+    ];
+    for (is_right, attribute, what) in attributes {
+        if !is_right {
+            netlink.set_attribute(index, attribute).await?;
+            changed.push(format!("{what} of device {name}"));
+        }
+    }
+    if !host_end.is_up() {
+        netlink.set_up(index).await?;
+        changed.push(format!("device {name} up"));
+    }
     for address in device.addresses.all() {
-        let source = Some(device.node_address).filter(|_| address.is_ipv4());
-        netlink.set_neighbour(index, address, device.mac).await?;
-        netlink.set_route(link_route(address, whole(address), index, source)).await?;
+        if !found.has_neighbour(index, address, device.mac) {
+            netlink.set_neighbour(index, address, device.mac).await?;
+            changed.push(format!("neighbour {address}"));
+        }
+        for route in routes(address, index, device.node_address).filter(|route| !found.has_route(route)) {
+            netlink.set_route(route).await?;
+            changed.push(format!("route to pod {address}"));
+        }
     }
-    Ok(())
+    Ok(changed)
+}
+
+fn routes(pod: IpAddr, index: u32, node_address: Option<IpAddr>) -> impl Iterator<Item = RouteMessage> {
+    let mut plain = link_route(pod, whole(pod), index, None);
+    if pod.is_ipv4() {
+        plain.attributes.push(RouteAttribute::Priority(FALLBACK));
+    }
+    let source = node_address.filter(|_| pod.is_ipv4());
+    std::iter::once(plain).chain(source.map(|source| link_route(pod, whole(pod), index, Some(source))))
 }

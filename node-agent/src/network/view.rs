@@ -51,6 +51,8 @@ pub(super) struct View {
     raft_ports: BTreeSet<u16>,
     /// What the reserved ports were last computed from, without the nodes, whose changes are tracked anyway.
     reserved_for: Machines,
+    /// Whether packets are dropped whose source address is not their pod's.
+    pub(super) enforces_sources: bool,
     /// The addresses of load balancers that this node answers for.
     announced: BTreeSet<IpAddr>,
     services: Services,
@@ -171,9 +173,14 @@ impl View {
         self.added_services.iter().filter(is_used).filter(is_free).copied().collect()
     }
 
+    /// Whether this is a whole state of the masters.
+    pub(super) fn is_complete(&self) -> bool {
+        self.complete && self.snapshot.is_none()
+    }
+
     /// What has changed; nothing while a snapshot is under way, since half of one is nobody's state.
     pub(super) fn take_due(&mut self) -> Option<PendingChanges> {
-        if !self.complete || self.snapshot.is_some() {
+        if !self.is_complete() {
             return None;
         }
         let nodes = std::mem::take(&mut self.nodes_changed);
@@ -229,6 +236,7 @@ impl View {
                 self.expect_fit(fits, &name.namespace, &name.name);
             }
             Some(Change::Settings(settings)) => {
+                self.enforces_sources = settings.enforce_pod_source_addresses;
                 self.nodes_changed |= self.encryption.as_ref() != Some(&settings.encryption);
                 self.encryption = Some(settings.encryption);
                 self.raft_ports = settings.raft_ports.iter().copied().filter_map(number).collect();

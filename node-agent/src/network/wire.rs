@@ -46,16 +46,26 @@ pub(super) fn message(kind: u16, flags: u16, header: [u8; FAMILY_HEADER], attrib
 }
 
 /// The messages of one datagram, up to the first that is cut off.
-pub(super) fn messages(mut datagram: &[u8]) -> impl Iterator<Item = Message<'_>> {
+pub(super) fn messages(datagram: &[u8]) -> impl Iterator<Item = Message<'_>> {
+    frames(datagram).map(|(kind, body)| match kind {
+        ERROR | DONE => Message::End(i32::from_ne_bytes(part(body, 0).unwrap_or_default()).saturating_neg()),
+        _ => Message::Entry(after_header(body)),
+    })
+}
+
+/// The attributes of a message's body.
+pub(super) fn after_header(body: &[u8]) -> &[u8] {
+    body.get(FAMILY_HEADER..).unwrap_or_default()
+}
+
+/// The type and the body of each message of a datagram.
+pub(super) fn frames(mut datagram: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let length = u32::from_ne_bytes(part(datagram, 0)?) as usize;
         let kind = u16::from_ne_bytes(part(datagram, 4)?);
         let body = datagram.get(HEADER..length)?;
         datagram = datagram.get(padded(length)..).unwrap_or_default();
-        match kind {
-            ERROR | DONE => Some(Message::End(i32::from_ne_bytes(part(body, 0).unwrap_or_default()).saturating_neg())),
-            _ => Some(Message::Entry(body.get(FAMILY_HEADER..).unwrap_or_default())),
-        }
+        Some((kind, body))
     })
 }
 
@@ -105,6 +115,17 @@ pub(super) fn attribute(bytes: &[u8], kind: u16) -> Option<&[u8]> {
 /// That of one inside of another.
 pub(super) fn nested(bytes: &[u8], outer: u16, inner: u16) -> Option<&[u8]> {
     attribute(attribute(bytes, outer)?, inner)
+}
+
+/// An attribute whose value is a C string.
+pub(super) fn encode_text(kind: u16, text: &str) -> Vec<u8> {
+    encode(kind, &[text.as_bytes(), &[0]].concat())
+}
+
+/// A C string; empty if it is not UTF-8.
+pub(super) fn text(value: &[u8]) -> &str {
+    let bytes = value.split(|byte| *byte == 0).next().unwrap_or_default();
+    std::str::from_utf8(bytes).unwrap_or_default()
 }
 
 /// So many bytes from there.

@@ -6,8 +6,10 @@
 
 mod encryption;
 mod families;
+mod guards;
 mod names;
 mod policies;
+mod repairs;
 mod services;
 mod strays;
 mod world;
@@ -214,9 +216,10 @@ fn pods_pass_a_firewall_that_drops_what_it_does_not_know() {
     world::until(|| b.ask(&a.endpoint()).is_ok());
     assert_eq!(a.ask(&b.endpoint()).unwrap().answerer, "b");
 
-    // As when a firewall is loaded anew: what is lost takes three seconds to fail, and the agent looks every ten.
+    // As when a firewall is reloaded. A connection that is dropped takes three seconds to fail.
     world.load_rules(1, "flush chain ip filter FORWARD");
     assert!((0..6).any(|_| b.ask(&a.endpoint()).is_ok()));
+    n1.expect_warning("rules for pods in chain FORWARD of table filter");
 }
 
 /// The packets that nodes send each other for their pods are for the node itself.

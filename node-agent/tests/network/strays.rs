@@ -50,7 +50,7 @@ fn segment(source: Ipv4Addr, target: Ipv4Addr, flags: u8) -> [u8; 20] {
 }
 
 /// Without a right one it would be dropped for that.
-fn checksum(bytes: &[u8]) -> u16 {
+pub(crate) fn checksum(bytes: &[u8]) -> u16 {
     let sum: u32 = bytes.chunks(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]]))).sum();
     let sum = (sum & 0xffff) + (sum >> 16);
     !u16::try_from((sum + (sum >> 16)) & 0xffff).unwrap()

@@ -81,6 +81,14 @@ impl World {
         beside(self, address, || ());
     }
 
+    /// Runs a shell command on a node, and returns what it prints.
+    pub(crate) fn shell(&self, node: u8, command: &str) -> String {
+        let namespace = format!("{}-n{node}", self.prefix);
+        let output = Command::new("ip").args(["netns", "exec", &namespace, "sh", "-ec", command]).output().unwrap();
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     /// Rules of somebody else on a node.
     pub(crate) fn load_rules(&self, node: u8, rules: &str) {
         assert!(self.takes_rules(node, rules), "{rules}");
@@ -184,8 +192,20 @@ fn enter(path: &PathBuf) {
 }
 
 /// Waits until it is so.
+#[track_caller]
 pub(crate) fn until(wanted: impl Fn() -> bool) {
-    let end = Instant::now() + DEADLINE;
+    within(DEADLINE, wanted);
+}
+
+/// The same for what takes seconds by design.
+#[track_caller]
+pub(crate) fn eventually(wanted: impl Fn() -> bool) {
+    within(6 * DEADLINE, wanted);
+}
+
+#[track_caller]
+fn within(limit: Duration, wanted: impl Fn() -> bool) {
+    let end = Instant::now() + limit;
     while !wanted() {
         assert!(Instant::now() < end, "it does not become so");
         std::thread::sleep(Duration::from_millis(20));

@@ -1,10 +1,11 @@
-//! What people have set for the cluster's network, in a ConfigMap and in ServiceCIDRs.
+//! What people have set for the cluster's network, in ConfigMaps and in ServiceCIDRs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use xebec_api::network_settings::{ENCRYPTION, NAME, NAMESPACE};
 use xebec_api::reserved_ports::{RAFT, raft_ports};
+use xebec_api::security_settings::{self, Protection};
 use xebec_api::service_cidr::{OWN, ranges};
 use xebec_proto::v1::NetworkSettings;
 use xebec_proto::v1::network_change::Change as Item;
@@ -28,10 +29,16 @@ impl Settings {
 
     /// Most ConfigMaps are about something else.
     pub(super) fn config_map(&mut self, change: &ObjectChange) -> Option<Item> {
-        if (&*change.object.namespace, &*change.object.name) != (NAMESPACE, NAME) {
+        let name = (&*change.object.namespace, &*change.object.name);
+        let data = || change.current.as_ref().and_then(decode::<ConfigMap>).and_then(|map| map.data);
+        if name == (security_settings::NAMESPACE, security_settings::NAME) {
+            let enforce_pod_source_addresses = Protection::PodSourceAddresses.is_enforced_in(data().as_ref());
+            return self.replace(NetworkSettings { enforce_pod_source_addresses, ..self.told.clone() });
+        }
+        if name != (NAMESPACE, NAME) {
             return None;
         }
-        let data = change.current.as_ref().and_then(decode::<ConfigMap>).and_then(|map| map.data).unwrap_or_default();
+        let data = data().unwrap_or_default();
         let encryption = data.get(ENCRYPTION).map(|text| text.trim().to_owned()).unwrap_or_default();
         self.replace(NetworkSettings { encryption, ..self.told.clone() })
     }

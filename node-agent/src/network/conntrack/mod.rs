@@ -9,13 +9,30 @@
 
 mod wire;
 
+use std::collections::BTreeMap;
 use std::io;
+use std::net::IpAddr;
 
+use ipnetwork::IpNetwork;
 use nix::sys::socket::SockProtocol;
 use xebec_api::family::Family;
 
 use super::kernel::Kernel;
 pub(super) use wire::Flow;
+
+/// How many entries each address of these ranges has opened. Blocks.
+pub(super) fn count_by_client(ranges: &[IpNetwork]) -> io::Result<BTreeMap<IpAddr, u64>> {
+    let kernel = Kernel::open(SockProtocol::NetlinkNetFilter)?;
+    let mut counts = BTreeMap::new();
+    for range in ranges {
+        kernel.ask(&wire::list(Family::of(range.ip())), |entry| {
+            if let Some(client) = wire::client(entry).filter(|client| range.contains(*client)) {
+                *counts.entry(client).or_default() += 1;
+            }
+        })?;
+    }
+    Ok(counts)
+}
 
 /// Takes the UDP flows of this family that are `stale` out of the table of the calling thread's namespace; says how many. Blocks.
 pub(super) fn clear(family: Family, stale: impl Fn(&Flow) -> bool) -> io::Result<usize> {

@@ -68,12 +68,21 @@ pub(super) fn flow(entry: &[u8]) -> Option<Flow> {
     of_udp.then_some(Flow { service, endpoint, identity })
 }
 
-/// One end of a tuple.
-fn end(tuple: &[u8], [v4, v6]: [u16; 2], port: u16) -> Option<Endpoint> {
-    let address = match nested(tuple, TUPLE_IP, v4) {
+/// The address that opened an entry's connection, of any protocol.
+pub(super) fn client(entry: &[u8]) -> Option<IpAddr> {
+    address(attribute(entry, TUPLE_ORIGINAL)?, IP_SOURCE)
+}
+
+fn address(tuple: &[u8], [v4, v6]: [u16; 2]) -> Option<IpAddr> {
+    Some(match nested(tuple, TUPLE_IP, v4) {
         Some(address) => IpAddr::from(<[u8; 4]>::try_from(address).ok()?),
         None => IpAddr::from(<[u8; 16]>::try_from(nested(tuple, TUPLE_IP, v6)?).ok()?),
-    };
+    })
+}
+
+/// One end of a tuple.
+fn end(tuple: &[u8], kinds: [u16; 2], port: u16) -> Option<Endpoint> {
+    let address = address(tuple, kinds)?;
     let port = nested(tuple, TUPLE_PROTOCOL, port)?.try_into().ok()?;
     Some(Endpoint { address, port: u16::from_be_bytes(port) })
 }

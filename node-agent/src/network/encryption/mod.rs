@@ -21,6 +21,7 @@ use xebec_proto::causes::chain;
 
 use super::host::Shared;
 use super::netlink::{Netlink, destination, failed, in_main_table, is_errno, link_route, output, whole};
+use super::snapshot::Snapshot;
 use super::{NetworkError, overlay, sysctl};
 use crate::link::Uplink;
 use crate::node::now;
@@ -42,6 +43,8 @@ pub(super) struct Encryption {
     uplink: Uplink,
     patience: Patience,
     next: Option<Instant>,
+    /// Devices, addresses and routes that the last call of `program` had to make, although keys and peers were the same.
+    restored: Vec<String>,
 }
 
 impl Encryption {
@@ -49,12 +52,21 @@ impl Encryption {
     pub(super) fn load(data_dir: &Path, uplink: Uplink) -> Result<Encryption, NetworkError> {
         let kept = Saved::<SavedKeys>::load(data_dir, "wireguard.json")?;
         uplink.wireguard_keys(&kept.value().told);
-        Ok(Encryption { kept, uplink, patience: Patience::default(), next: None })
+        Ok(Encryption { kept, uplink, patience: Patience::default(), next: None, restored: Vec::new() })
     }
 
     /// When there is something to do even if nothing happens.
     pub(super) fn due_in(&self) -> Duration {
         self.next.map_or(Duration::MAX, |next| next.saturating_duration_since(Instant::now()))
+    }
+
+    /// Whether there are devices to look after.
+    pub(super) fn is_active(&self) -> bool {
+        !self.kept.value().keys.is_empty()
+    }
+
+    pub(super) fn take_restored(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.restored)
     }
 
     /// Does what is `asked` for on the node with these `own` ranges of pods, and says where the overlay's packets for each node go. Where
@@ -63,12 +75,13 @@ impl Encryption {
     pub(super) async fn program(
         &mut self,
         shared: &Shared,
+        found: &Snapshot,
         asked: Option<&str>,
         own: (Ipv4Network, Option<Ipv6Network>),
         peers: &[Peer],
     ) -> Vec<routes::Peer> {
         let done = match asked {
-            Some(WIREGUARD) => self.encrypt(shared, own, peers).await,
+            Some(WIREGUARD) => self.encrypt(shared, found, own, peers).await,
             Some("" | "none") => self.cease(shared, peers, None).await,
             Some(other) => {
                 let why = format!("this node knows no encryption {other:?}, only {WIREGUARD}");
@@ -96,18 +109,19 @@ impl Encryption {
     async fn encrypt(
         &mut self,
         shared: &Shared,
+        found: &Snapshot,
         (subnet, subnet_v6): (Ipv4Network, Option<Ipv6Network>),
         peers: &[Peer],
     ) -> Result<(), NetworkError> {
-        let Some(devices) = ensure_devices(shared).await? else {
+        let (before, mut changed) = (self.kept.value().clone(), Vec::new());
+        let Some(devices) = ensure_devices(shared, &mut changed).await? else {
             return self.cease(shared, peers, Some(State::Refused(UNSUPPORTED.to_owned()))).await;
         };
         let (turns, fresh) = (turns(now(), subnet), [(); 2].map(|()| PrivateKey::new(rand::random())));
         self.kept.change(|kept| kept.take_turns(turns, fresh))?;
         let known = self.inform(turns, peers).await?;
-        for index in devices {
-            shared.netlink.set_address(index, tunnel_address(subnet, subnet_v6)).await?;
-            shared.netlink.set_up(index).await?;
+        for name in DEVICES {
+            changed.extend(found.bring_up(&shared.netlink, name, tunnel_address(subnet, subnet_v6).into()).await?);
         }
         let keys = turns.into_iter().filter_map(|turn| Some((turn, known[device(turn)].public?)));
         let told = write(&keys.collect::<PublicKeys>());
@@ -115,8 +129,11 @@ impl Encryption {
             reach(peers, turns, &known.map(|known| known.peers), &self.kept.value().sworn);
         let way = |peer: &Peer| Some((tunnel_of(peer), devices[*encrypted.get(&peer.name)?]));
         let family = Family::of(shared.config.node.first);
-        lead(&shared.netlink, family, peers.iter().filter_map(way).collect()).await?;
+        changed.extend(lead(&shared.netlink, family, peers.iter().filter_map(way).collect()).await?);
         self.kept.change(|kept| (kept.told, kept.sworn) = (told, encrypted.keys().cloned().collect()))?;
+        if before == *self.kept.value() {
+            self.restored = changed;
+        }
         self.uplink.wireguard_keys(&self.kept.value().told);
         self.patience.judge(unanswered, now()).into_iter().for_each(|state| shared.tell_encryption(Some(state)));
         Ok(())
@@ -162,18 +179,20 @@ pub(super) async fn mtu(netlink: &Netlink, node: IpAddr, clear: u32) -> Result<u
 }
 
 /// Over IPv6 nobody cuts the overlay's packets into parts: what is too large is lost. So its device takes what new pods send at most, and
-/// pods that were there before, whose own devices take more, hear of it.
-pub(super) async fn fit_overlay(netlink: &Netlink, node: IpAddr) -> Result<(), NetworkError> {
-    if node.is_ipv4() {
-        return Ok(());
-    }
-    let fitting = mtu(netlink, node, overlay::mtu(netlink, node).await?).await?.max(LEAST_V6);
+/// pods that were there before, whose own devices take more, hear of it. Returns what it has changed.
+pub(super) async fn fit_overlay(netlink: &Netlink, node: IpAddr) -> Result<Option<String>, NetworkError> {
+    let clear = overlay::mtu(netlink, node).await?;
+    let fitting = if node.is_ipv4() { clear } else { mtu(netlink, node, clear).await?.max(LEAST_V6) };
     let device = netlink.existing(OVERLAY_DEVICE).await?;
-    if device.mtu() == Some(fitting) { Ok(()) } else { netlink.set_mtu(device.index, fitting).await }
+    if device.mtu() == Some(fitting) {
+        return Ok(None);
+    }
+    netlink.set_mtu(device.index, fitting).await?;
+    Ok(Some(format!("MTU of device {OVERLAY_DEVICE}")))
 }
 
 /// Makes the devices, and says their indexes; `None` where the kernel cannot.
-async fn ensure_devices(shared: &Shared) -> Result<Option<[u32; 2]>, NetworkError> {
+async fn ensure_devices(shared: &Shared, changed: &mut Vec<String>) -> Result<Option<[u32; 2]>, NetworkError> {
     let (netlink, node, mut indexes) = (&shared.netlink, shared.config.node.first, [0; 2]);
     let link = overlay::mtu(netlink, node).await? + overlay_overhead(node);
     let least = LEAST_V6 + overlay_overhead(node) + overhead(node);
@@ -187,22 +206,25 @@ async fn ensure_devices(shared: &Shared) -> Result<Option<[u32; 2]>, NetworkErro
                 Err(error) if is_errno(&error, libc::EOPNOTSUPP) => return Ok(None),
                 created => created.map_err(failed(format!("create device {name}")))?,
             }
+            changed.push(format!("device {name}"));
         }
         // What comes out of it is from addresses to which other devices lead.
-        sysctl::check_source_loosely(name)?;
+        changed.extend(sysctl::forward_from(name)?);
         *index = netlink.existing(name).await?.index;
     }
     Ok(Some(indexes))
 }
 
-/// Makes each of these addresses, all of one family, lead into its device.
-async fn lead(netlink: &Netlink, family: Family, wanted: BTreeMap<IpAddr, u32>) -> Result<(), NetworkError> {
+/// Makes each of these addresses, all of one family, lead into its device. Returns the routes that were missing altogether.
+async fn lead(netlink: &Netlink, family: Family, wanted: BTreeMap<IpAddr, u32>) -> Result<Vec<String>, NetworkError> {
     let routes = netlink.routes(family).await?;
     let routes = routes.iter().filter(|route| in_main_table(route));
     let present: BTreeMap<IpAddr, u32> =
         routes.filter_map(|route| Some((destination(route)?, output(route)?))).collect();
+    let missing = wanted.keys().filter(|address| !present.contains_key(address));
+    let missing = missing.map(|address| format!("route to {address}")).collect();
     for (address, index) in wanted.into_iter().filter(|(address, index)| present.get(address) != Some(index)) {
         netlink.set_route(link_route(address, whole(address), index, None)).await?;
     }
-    Ok(())
+    Ok(missing)
 }

@@ -12,7 +12,7 @@ use xebec_node_plan::moment::Moment;
 
 use super::super::kernel::Kernel;
 use super::super::netlink::{ip_of, whole};
-use super::super::wire::{ACKNOWLEDGE, DUMP, REQUEST, attribute, attributes, encode, message, nest, part};
+use super::super::wire::{ACKNOWLEDGE, DUMP, REQUEST, attribute, attributes, encode, encode_text, message, nest, part};
 
 /// Generic netlink's own family, and what of it is asked: the number of another family by its name. A header is command and version.
 const CONTROL: u16 = 16;
@@ -88,7 +88,7 @@ impl Wireguard {
     fn get(&self) -> io::Result<[DeviceState; 2]> {
         let mut known = <[DeviceState; 2]>::default();
         for (known, name) in known.iter_mut().zip(DEVICES) {
-            let request = message(self.family, REQUEST | DUMP, GET_DEVICE, &encode(NAME, &text(name)));
+            let request = message(self.family, REQUEST | DUMP, GET_DEVICE, &encode_text(NAME, name));
             self.kernel.ask(&request, |entry| read(entry, known))?;
         }
         Ok(known)
@@ -115,22 +115,17 @@ impl Wireguard {
     }
 
     fn set(&self, device: usize, what: &[Vec<u8>]) -> io::Result<()> {
-        let attributes = [encode(NAME, &text(DEVICES[device])), what.concat()].concat();
+        let attributes = [encode_text(NAME, DEVICES[device]), what.concat()].concat();
         self.kernel.ask(&message(self.family, REQUEST | ACKNOWLEDGE, SET_DEVICE, &attributes), |_| {})
     }
 }
 
 fn family(kernel: &Kernel, name: &str) -> io::Result<u16> {
-    let (mut number, asked) = (None, encode(FAMILY_NAME, &text(name)));
+    let (mut number, asked) = (None, encode_text(FAMILY_NAME, name));
     kernel.ask(&message(CONTROL, REQUEST | ACKNOWLEDGE, GET_FAMILY, &asked), |entry| {
         number = attribute(entry, FAMILY_NUMBER).and_then(|value| part(value, 0)).map(u16::from_ne_bytes);
     })?;
     number.ok_or_else(|| io::ErrorKind::NotFound.into())
-}
-
-/// As C has it.
-fn text(name: &str) -> Vec<u8> {
-    [name.as_bytes(), &[0]].concat()
 }
 
 fn peer(key: &Key, remote: &Remote) -> Vec<Vec<u8>> {

@@ -24,7 +24,7 @@ use xebec_proto::v1::{EndpointsChange, NetworkNode, NetworkService, PortEndpoint
 use super::pod::Pod;
 use super::talk::{Answer, ask_all_from, ask_from, serve_in};
 use super::told::{endpoint, service_name, told_node, update};
-use super::{CONNECT, DEADLINE, PORT, World, enter, inside, path_of};
+use super::{CONNECT, DEADLINE, PORT, World, enter, eventually, inside, path_of};
 
 /// A node's network, on a runtime whose threads are in the node's namespace.
 pub(crate) struct Node {
@@ -167,7 +167,18 @@ impl Node {
         *self.network().ready().borrow()
     }
 
-    /// What the node says of encryption.
+    /// The Warning events about its network so far.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.network().recent_warnings()
+    }
+
+    /// Waits for one that has this text in it.
+    #[track_caller]
+    pub(crate) fn expect_warning(&self, text: &str) {
+        eventually(|| self.warnings().iter().any(|warning| warning.contains(text)));
+    }
+
+    /// What keeps pods' packets from passing.
     pub(crate) fn blocked(&self) -> Option<String> {
         self.network().blocked().borrow().clone()
     }

@@ -65,6 +65,13 @@ impl Pod {
         inside(&self.namespace, work)
     }
 
+    /// From now on it can send from this address too.
+    pub(crate) fn add_address(&self, address: &str) {
+        let no_wait = address.contains(':').then_some("nodad");
+        let command = ["-n", &self.namespace, "address", "add", address, "dev", "eth0"];
+        ip(&command.into_iter().chain(no_wait).collect::<Vec<_>>());
+    }
+
     /// From now on it sends to the node what is for loopback.
     pub(crate) fn takes_loopback_for_the_nodes(&self) {
         ip(&["-n", &self.namespace, "address", "delete", "127.0.0.1/8", "dev", "lo"]);

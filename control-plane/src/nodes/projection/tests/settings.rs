@@ -167,3 +167,21 @@ fn nodes_hear_of_who_joins_when_it_has_addresses_for_pods() {
         "#]],
     );
 }
+
+#[test]
+fn nodes_learn_whether_source_addresses_of_pods_are_enforced() {
+    let mut story = story();
+    let first = expect![[r#"
+        all: network 1 settings ""
+    "#]];
+    let second = expect![[r#"
+        all: network 2 settings ""
+    "#]];
+    for (value, is_enforced, sent) in [("enforce", true, first), ("warn", false, second)] {
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"pod-source-addresses": value},
+            "metadata": {"name": "xebec-security", "namespace": "kube-system"}});
+        story.put(map, sent);
+        let NetworkItem::Settings(settings) = story.projection.settings.told() else { panic!("they are settings") };
+        assert_eq!(settings.enforce_pod_source_addresses, is_enforced);
+    }
+}

@@ -1,0 +1,128 @@
+//! Accounts for every nftables transaction on the node, to find those in which another program changed the agent's tables.
+//!
+//! The kernel numbers transactions (the ruleset's generation), and notifies listeners of each object that one touches and then of its
+//! number. That makes listing the tables unnecessary, which takes seconds with thousands of Services. A transaction that cannot be
+//! accounted for may have changed anything.
+
+use super::TABLE;
+use crate::policy;
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct TransactionAudit {
+    /// The last transaction that is accounted for.
+    generation: u32,
+    /// Whether the transaction whose notifications are being read touches the agent's tables.
+    is_touching: bool,
+    /// Transactions that did, and that the agent has not claimed.
+    writes: u32,
+    /// The program that made the last of them.
+    program: String,
+    has_gap: bool,
+    has_firewall_changed: bool,
+}
+
+impl TransactionAudit {
+    /// Starts after this transaction.
+    pub fn new(generation: u32) -> TransactionAudit {
+        TransactionAudit { generation, ..TransactionAudit::default() }
+    }
+
+    /// The current transaction changes an object of this table.
+    pub fn changed(&mut self, table: &str, is_set_element: bool) {
+        self.is_touching |= [TABLE, policy::TABLE].contains(&table);
+        self.has_firewall_changed |= !table.starts_with(TABLE) && !is_set_element;
+    }
+
+    /// The current transaction is complete.
+    pub fn committed(&mut self, generation: u32, program: &str) {
+        let is_new = self.catch_up(generation, 1);
+        if std::mem::take(&mut self.is_touching) && is_new {
+            self.writes = self.writes.saturating_add(1);
+            program.clone_into(&mut self.program);
+        }
+    }
+
+    /// The kernel is at this generation, and `known` transactions since the last one are accounted for. Returns whether it is a new one.
+    pub fn catch_up(&mut self, generation: u32, known: u32) -> bool {
+        let distance = generation.wrapping_sub(self.generation);
+        let is_new = distance.cast_signed() > 0;
+        if is_new {
+            self.generation = generation;
+        }
+        if is_new && distance > known {
+            self.missed();
+        }
+        is_new
+    }
+
+    /// Notifications were lost.
+    pub fn missed(&mut self) {
+        (self.has_gap, self.has_firewall_changed) = (true, true);
+    }
+
+    /// How many transactions have changed the agent's tables and are not claimed.
+    pub fn writes(&self) -> u32 {
+        self.writes
+    }
+
+    /// The agent has made one transaction since [`TransactionAudit::writes`] was `before`. One that changes nothing is not counted.
+    pub fn claim(&mut self, before: u32) {
+        self.writes -= u32::from(self.writes > before);
+    }
+
+    /// The program that has changed the agent's tables since the last call.
+    pub fn take_foreign_writer(&mut self) -> Option<String> {
+        (std::mem::take(&mut self.writes) > 0).then(|| self.program.clone())
+    }
+
+    /// Whether a transaction since the last call is not accounted for.
+    pub fn take_gap(&mut self) -> bool {
+        std::mem::take(&mut self.has_gap)
+    }
+
+    /// Whether chains or rules of other programs may have changed since the last call.
+    pub fn take_firewall_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_firewall_changed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn transaction(audit: &mut TransactionAudit, generation: u32, table: &str, program: &str) {
+        audit.changed(table, false);
+        audit.committed(generation, program);
+    }
+
+    #[test]
+    fn only_unclaimed_changes_of_the_agents_tables_are_foreign() {
+        let mut audit = TransactionAudit::new(u32::MAX - 1);
+        transaction(&mut audit, u32::MAX, "xebec", "nft");
+        audit.claim(0);
+        transaction(&mut audit, 0, "xebec-standby", "nft");
+        assert!(!audit.take_firewall_change());
+        transaction(&mut audit, 1, "filter", "dockerd");
+        assert_eq!((audit.take_foreign_writer(), audit.take_gap(), audit.take_firewall_change()), (None, false, true));
+        transaction(&mut audit, 2, "xebec-policy", "firewalld");
+        // The agent's next transaction changes nothing, so there is nothing to claim.
+        audit.claim(audit.writes());
+        assert_eq!(audit.take_foreign_writer().as_deref(), Some("firewalld"));
+        assert_eq!(audit.take_foreign_writer(), None);
+    }
+
+    #[test]
+    fn a_transaction_without_notifications_is_a_gap() {
+        let mut audit = TransactionAudit::new(7);
+        audit.catch_up(8, 1);
+        transaction(&mut audit, 8, "xebec", "nft");
+        assert_eq!((audit.take_gap(), audit.writes()), (false, 0), "it was accounted for before it was read");
+        transaction(&mut audit, 10, "filter", "nft");
+        assert!(audit.take_gap());
+        audit.catch_up(10, 0);
+        assert!(!audit.take_gap());
+        audit.catch_up(11, 0);
+        assert!(audit.take_gap());
+    }
+}

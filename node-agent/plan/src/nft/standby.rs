@@ -1,0 +1,73 @@
+//! Translates scripts between the agent's tables and their standby copies.
+//!
+//! `nft flush ruleset` skips tables with the `owner` flag, but those disappear with the process that made them. So each table exists
+//! twice: the ordinary one outlives the agent, and the owned copy outlives a flush. Every chain of the copy runs just after its original,
+//! so the copy translates no connection while the original is there, and a packet must pass the filters of both.
+
+use super::TABLE;
+
+/// What follows [`TABLE`] in the names of the copies: `xebec-standby` and `xebec-standby-policy`.
+const SUFFIX: &str = "-standby";
+const OWNER: &str = "flags owner";
+
+/// The name of the copy of one of the agent's tables.
+pub fn standby_name(table: &str) -> String {
+    table.replacen(TABLE, &format!("{TABLE}{SUFFIX}"), 1)
+}
+
+/// The script that does to the copies what `script` does to the ordinary tables. Priorities must be numbers.
+pub fn to_standby(script: &str) -> String {
+    let renamed = rename(script, TABLE, &standby_name(TABLE));
+    let line = |line: &str| match (line.starts_with("table "), line.ends_with('{')) {
+        (true, true) => format!("{line}\n\t{OWNER}\n"),
+        (true, false) => format!("{line} {{ {OWNER}; }}\n"),
+        (false, _) => shift_priority(line, 1) + "\n",
+    };
+    renamed.lines().map(line).collect()
+}
+
+/// A listing of a copy (`nft --numeric-priority list table`), as a listing of the ordinary table.
+pub fn from_standby(listing: &str) -> String {
+    let renamed = rename(listing, &standby_name(TABLE), TABLE);
+    // nft names the owner in a comment.
+    let lines = renamed.lines().map(|line| line.split_once(" # ").map_or(line, |(code, _)| code));
+    lines.filter(|line| line.trim() != OWNER).map(|line| shift_priority(line, -1) + "\n").collect()
+}
+
+fn rename(script: &str, from: &str, to: &str) -> String {
+    let in_family =
+        |script: String, family: &str| script.replace(&format!(" {family} {from}"), &format!(" {family} {to}"));
+    ["ip", "ip6"].into_iter().fold(script.to_owned(), in_family)
+}
+
+fn shift_priority(line: &str, by: i32) -> String {
+    let shifted = || {
+        let (head, rest) = line.split_once(" priority ")?;
+        let (priority, tail) = rest.split_once(';')?;
+        Some(format!("{head} priority {};{tail}", priority.parse::<i32>().ok()?.checked_add(by)?))
+    };
+    shifted().unwrap_or_else(|| line.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LISTING: &str =
+        "table ip6 xebec-policy {\n\tchain c {\n\t\ttype nat hook output priority -100; policy accept;\n\t}\n}\n";
+
+    #[test]
+    fn copies_are_owned_and_run_after_their_originals() {
+        let script = format!("table ip xebec\ndelete table ip xebec\n{LISTING}add rule ip xebec c iif \"xebec-vx\"\n");
+        let expect = "table ip xebec-standby { flags owner; }\ndelete table ip xebec-standby\n\
+            table ip6 xebec-standby-policy {\n\tflags owner\n\tchain c {\n\t\ttype nat hook output priority -99; policy accept;\n\t}\n}\n\
+            add rule ip xebec-standby c iif \"xebec-vx\"\n";
+        assert_eq!(to_standby(&script), expect);
+    }
+
+    #[test]
+    fn the_original_can_be_recovered_from_its_copy() {
+        let listed = to_standby(LISTING).replacen("{\n", "{ # progname nft\n", 1);
+        assert_eq!(from_standby(&listed), LISTING);
+    }
+}
