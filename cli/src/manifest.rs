@@ -36,31 +36,61 @@ pub(crate) enum ManifestError {
         /// What was given.
         names: Vec<String>,
     },
+    /// One of several sources has no objects, and what it had would be deleted.
+    #[error(
+        "there are no objects in {}, so --prune would delete all that it had; if that is meant, remove it or leave it out",
+        path.display()
+    )]
+    EmptySource {
+        /// The file or directory.
+        path: PathBuf,
+    },
 }
 
 /// Reads all, in the order given; directories by name.
 pub(crate) fn read_all(named: &Files) -> Result<Vec<Manifest>, ManifestError> {
-    let mut manifests = Vec::new();
+    read_sources(named).map(|(manifests, _)| manifests)
+}
+
+/// The same for a command that deletes what the files lack. A blank file or an empty directory is more likely the result of a failed
+/// generator or a missing mount than an order. A file with only comments is taken as written: templates that are switched off yield those.
+pub(crate) fn read_for_pruning(named: &Files) -> Result<Vec<Manifest>, ManifestError> {
+    match read_sources(named)? {
+        (manifests, None) => Ok(manifests),
+        (_, Some(path)) => Err(ManifestError::EmptySource { path }),
+    }
+}
+
+/// All objects, and the first source that is blank.
+fn read_sources(named: &Files) -> Result<(Vec<Manifest>, Option<PathBuf>), ManifestError> {
+    let (mut manifests, mut blank) = (Vec::new(), None);
     for path in &named.files {
         if named.is_kustomization {
             manifests.extend(made(path)?);
             continue;
         }
-        for file in files(path, named.recursive, &mut BTreeSet::new())? {
-            manifests.extend(read_file(&file)?);
+        let found = files(path, named.recursive, &mut BTreeSet::new())?;
+        blank = blank.or_else(|| found.is_empty().then(|| path.clone()));
+        for file in found {
+            let text = read(&file)?;
+            manifests.extend(parse(&text, &origin(&file))?);
+            blank = blank.or(text.trim().is_empty().then_some(file));
         }
     }
     if manifests.is_empty() {
         let names = named.files.iter().map(|path| path.display().to_string()).collect();
         return Err(ManifestError::Nothing { names });
     }
-    Ok(manifests)
+    Ok((manifests, blank))
 }
 
 /// The objects of one file.
 pub(crate) fn read_file(path: &Path) -> Result<Vec<Manifest>, ManifestError> {
-    let origin = if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() };
-    parse(&read(path)?, &origin)
+    parse(&read(path)?, &origin(path))
+}
+
+fn origin(path: &Path) -> String {
+    if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() }
 }
 
 /// The objects of a text that somebody has written.

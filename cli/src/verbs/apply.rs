@@ -42,7 +42,8 @@ pub(crate) async fn run(connection: &Connection, mut arguments: ApplyArguments) 
     prune::check(pruning, arguments.all)?;
     ensure!(arguments.overwrite || !owner.force_conflicts, "--force-conflicts excludes --overwrite=false");
     let is_meant = labelled(pruning.selector.as_deref())?;
-    let (session, kinds, manifests) = files::open(connection, arguments.files.needed()?).await?;
+    let read = if pruning.prune { crate::manifest::read_for_pruning } else { crate::manifest::read_all };
+    let (session, kinds, manifests) = files::connect(connection, read(arguments.files.needed()?)?).await?;
     let writing = Writing { field_manager: Some(owner.field_manager.clone()), validate: arguments.validate };
     let session = session.writing(&writing);
     let (mut tally, mut together) = (Tally::default(), Vec::new());

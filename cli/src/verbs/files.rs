@@ -23,6 +23,14 @@ pub(super) struct OtherNamespace {
 /// namespace than `-n` does, nothing is done at all.
 pub(super) async fn open(connection: &Connection, files: &Files) -> Result<(Session, Kinds, Vec<Manifest>)> {
     let manifests = if files.files.is_empty() { Vec::new() } else { manifest::read_all(files)? };
+    connect(connection, manifests).await
+}
+
+/// The same for objects that have been read.
+pub(super) async fn connect(
+    connection: &Connection,
+    manifests: Vec<Manifest>,
+) -> Result<(Session, Kinds, Vec<Manifest>)> {
     let session = Session::open(connection).await?;
     let kinds = Kinds::fetch(&session).await?;
     agree(connection.namespace.as_deref().unwrap_or_default(), &kinds, &manifests)?;

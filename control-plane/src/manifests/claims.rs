@@ -15,6 +15,8 @@ use crate::cache::Stored;
 pub(super) const SOURCE: &str = "xebec.dev/manifest";
 /// A label of objects that were not there before a file wanted them. No others are deleted with it.
 const MADE: &str = "xebec.dev/made-by-manifest";
+/// With the value `true`, this annotation lets an object that holds data be deleted with its manifest.
+pub(super) const PRUNE: &str = "xebec.dev/prune";
 
 /// What the files of all masters want.
 #[derive(Debug, Default)]
@@ -51,6 +53,11 @@ pub(super) fn has(source: &str, live: &Meta) -> bool {
 /// Whether the object is there because of a file.
 pub(super) fn is_made(live: &Meta) -> bool {
     live.labels.contains_key(MADE)
+}
+
+/// Whether the object holds data and has not opted in to being deleted with its manifest.
+pub(super) fn is_protected(name: &Name, live: &Meta) -> bool {
+    name.holds_data() && live.annotations.get(PRUNE).is_none_or(|value| value != "true")
 }
 
 /// What is applied: the manifest with the marks of its file, for the object as it is now and no other.

@@ -13,6 +13,7 @@ use xebec_api::manifest::{self, Manifest, is_manifest};
 use xebec_api::text;
 use xebec_api::yaml::Reader;
 
+use super::incomplete;
 use super::name::namespace_of;
 
 /// A file beside another one that is named so is to be left alone.
@@ -81,12 +82,13 @@ impl FolderListing {
         if ancestors(file).count() != folders.len() {
             return false;
         }
+        let mut parent = "";
         for (folder, before) in ancestors(file).zip(folders) {
             match self.folders.get(folder) {
-                Some(now) if now == before && !now.is_empty() => {}
+                Some(now) if now == before && !now.is_empty() => parent = now.as_str(),
                 Some(_) => return false,
-                // It went with this directory, out of one that is the same.
-                None => return true,
+                // It went with this directory, out of one that is the same. A mount point may vanish with its disk.
+                None => return file_system(before) == file_system(parent),
             }
         }
         true
@@ -133,7 +135,8 @@ impl FolderListing {
             Ok(found) if found.is_dir() => self.enter(&entry.path(), &path, within),
             Ok(found) => self.add(path, ManifestFile::File(Stamp::of(&found))),
             // It went between two glances.
-            Err(_) if fs::symlink_metadata(entry.path()).is_err() => {}
+            Err(_)
+                if fs::symlink_metadata(entry.path()).is_err_and(|error| error.kind() == io::ErrorKind::NotFound) => {}
             Err(error) if is_manifest(Path::new(&path)) => self.add(path, ManifestFile::Unreadable(unreadable(&error))),
             Err(_) => drop(self.folders.insert(path, String::new())),
         }
@@ -157,26 +160,54 @@ fn identity(directory: &Path) -> io::Result<String> {
     Ok(format!("{:x}-{inode:x}", statvfs(directory)?.filesystem_id()))
 }
 
+fn file_system(identity: &str) -> Option<&str> {
+    identity.split('-').next()
+}
+
 fn unreadable(error: &io::Error) -> String {
     format!("it cannot be read: {error}")
 }
 
-/// The objects of a file. The error says what is wrong with it. Blocking.
-pub(super) fn read(root: &Path, file: &str) -> Result<Vec<Manifest>, String> {
-    let mut bytes = Vec::new();
-    let opened = File::open(root.join(file)).and_then(|opened| opened.take(LARGEST + 1).read_to_end(&mut bytes));
-    opened.map_err(|error| unreadable(&error))?;
-    if bytes.len() as u64 > LARGEST {
+/// A file that is complete and has objects.
+pub(super) struct Content {
+    pub(super) manifests: Vec<Manifest>,
+    /// See [`incomplete::terminated_size`].
+    pub(super) terminated_size: u64,
+}
+
+/// Reads a file that was seen with `stamp`, and whose previous version had `terminated_size`. The error says what is wrong with it.
+/// Blocking.
+pub(super) fn read(root: &Path, file: &str, stamp: Stamp, terminated_size: u64) -> Result<Content, String> {
+    let (path, mut bytes) = (root.join(file), Vec::new());
+    if let Some(pid) = incomplete::writer(&path) {
+        return Err(format!("process {pid} is writing it; it is applied when that has closed it"));
+    }
+    let opened = File::open(&path).and_then(|opened| opened.take(LARGEST + 1).read_to_end(&mut bytes));
+    let after = opened.and_then(|_| fs::metadata(&path)).map_err(|error| unreadable(&error))?;
+    if Stamp::of(&after) != stamp {
+        return Err("it changed while it was read".to_owned());
+    }
+    let size = bytes.len() as u64;
+    if size > LARGEST {
         return Err(format!("it is larger than {} MiB: split it", LARGEST >> 20));
     }
     let text = text::decode(bytes).map_err(|unknown| unknown.to_string())?;
-    let manifests = manifest::parse(&text, file, Reader::Master).map_err(|error| {
+    let manifests = parse(&text, file)?;
+    if incomplete::is_cut_off(&text, size, terminated_size) {
+        return Err(incomplete::CUT_OFF.to_owned());
+    }
+    Ok(Content { manifests, terminated_size: incomplete::terminated_size(&text, size) })
+}
+
+fn parse(text: &str, file: &str) -> Result<Vec<Manifest>, String> {
+    let manifests = manifest::parse(text, file, Reader::Master).map_err(|error| {
         // Whoever tells it names the file.
         let error = error.to_string();
         error.strip_prefix(file).unwrap_or(&error).trim_start_matches([':', ',', ' ']).to_owned()
     })?;
     match twice(&manifests) {
         Some(manifest) => Err(format!("it has the {} {} twice", manifest.kind(), manifest.name())),
+        None if manifests.is_empty() => Err(incomplete::EMPTY.to_owned()),
         None => Ok(manifests),
     }
 }
@@ -223,7 +254,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let read = |text: &[u8]| {
             fs::write(root.path().join("a.yaml"), text).unwrap();
-            read(root.path(), "a.yaml").map(|found| found.iter().map(|one| one.name().to_owned()).collect::<Vec<_>>())
+            let stamp = Stamp::of(&fs::metadata(root.path().join("a.yaml")).unwrap());
+            let found = read(root.path(), "a.yaml", stamp, 0);
+            found.map(|found| found.manifests.iter().map(|one| one.name().to_owned()).collect::<Vec<_>>())
         };
         let text = "apiVersion: v1\r\nkind: Pod\r\nmetadata: {name: a}\r\n";
         let wide: Vec<u8> = [0xfeff_u16].into_iter().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
@@ -251,6 +284,8 @@ mod tests {
         assert!(!FolderListing::at(&root).is_removed(file, &folders[..2]), "nobody knows where it was");
         fs::rename(root.join("team"), place.path().join("team")).unwrap();
         assert!(is_removed(), "with its folder");
+        let mounted = [folders[0].clone(), "d15c-2".to_owned(), "d15c-3".to_owned()];
+        assert!(!FolderListing::at(&root).is_removed(file, &mounted), "its folder was on another file system");
         fs::create_dir(root.join("team")).unwrap();
         assert!(!is_removed(), "an empty directory is in the place of its folder");
         fs::remove_dir(root.join("team")).unwrap();

@@ -14,10 +14,10 @@ use xebec_api::manifest::Manifest;
 use xebec_controllers::{EventType, ObjectEvent, ObjectRef, Resource};
 
 use super::claims::{self, Claims};
-use super::folder::{self, FolderListing, ManifestFile};
+use super::folder::{self, Content, FolderListing, ManifestFile};
 use super::name::{Name, target_of};
 use super::record::{MOST_NAMES, NAMESPACE, Record, records};
-use super::write::Writer;
+use super::write::{Removal, Writer};
 use crate::aside::aside;
 use crate::registry::{Registry, Stored};
 use crate::runtime::Recorder;
@@ -27,6 +27,8 @@ const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// The reason of events.
 const FAILED: &str = "ManifestFailed";
+/// The reason of the event about an object that is not deleted because it holds data.
+const KEPT: &str = "ManifestObjectKept";
 /// Who tells them.
 const COMPONENT: &str = "manifests";
 
@@ -60,7 +62,7 @@ pub(super) struct Work {
     /// The file as it was when it was read.
     found: ManifestFile,
     /// Its objects, or what is wrong with it.
-    content: Result<Vec<Manifest>, String>,
+    content: Result<Content, String>,
     /// Objects that were made of it, and that are deleted by themselves once they have ended. They are not made again.
     passed: BTreeSet<Name>,
     failures: u32,
@@ -145,20 +147,27 @@ impl Keeper {
         ClusterRecords { own, others }
     }
 
-    /// Reads the files that are new or changed, or of whose objects one is missing.
+    /// Reads the files that are new or changed, of whose objects one is missing, or that could not be read before.
     fn take_up(&mut self, state: &FolderState<'_>, known: &ClusterRecords) {
         let files = &state.look.files;
         self.work.retain(|file, work| files.get(file) == Some(&work.found));
         for (file, found) in files {
             let is_written = state.before.is_some_and(|before| before.files.get(file) != Some(found));
             let is_done = known.own.get(file).is_some_and(|record| self.is_done(record, found));
-            if *found == ManifestFile::Skipped || is_written || is_done || self.work.contains_key(file) {
+            let is_read = self.work.get(file).is_some_and(|work| work.content.is_ok() || !work.is_due(state.now));
+            if is_written || is_done || is_read {
                 continue;
             }
+            let size = known.own.get(file).map_or(0, |record| record.terminated_size);
             let content = match found {
+                ManifestFile::Skipped => continue,
                 ManifestFile::Unreadable(why) => Err(why.clone()),
-                _ => aside(true, || folder::read(&self.root, file)),
+                ManifestFile::File(stamp) => aside(true, || folder::read(&self.root, file, *stamp, size)),
             };
+            if let Some(work) = self.work.get_mut(file) {
+                work.content = content;
+                continue;
+            }
             let before = known.own.get(file).filter(|record| record.is_of(found));
             let passed = before.map(|record| record.passing.clone()).unwrap_or_default();
             let (found, again) = (found.clone(), state.now);
@@ -186,7 +195,7 @@ impl Keeper {
             return BTreeSet::new();
         }
         let read = self.work.get(&record.file).and_then(|work| work.content.as_ref().ok());
-        read.and_then(|manifests| self.names(manifests)).unwrap_or_else(|| record.objects.clone())
+        read.and_then(|content| self.names(&content.manifests)).unwrap_or_else(|| record.objects.clone())
     }
 
     /// None while there is an object of a kind that is not there: nobody knows what it is called.
@@ -206,8 +215,9 @@ impl Keeper {
         let Some(work) = self.work.get_mut(file) else { return Ok(()) };
         let kinds = self.writer.registry().cache().catalogue();
         let names = |manifest: &Manifest| target_of(manifest, &kinds).ok().map(|target| Name::from(&target));
-        next.objects.extend(work.content.iter().flatten().filter_map(names));
-        if let Ok(manifests) = &work.content {
+        if let Ok(Content { manifests, terminated_size }) = &work.content {
+            next.objects.extend(manifests.iter().filter_map(names));
+            next.terminated_size = *terminated_size;
             next.passing = manifests.iter().filter(|manifest| passes(manifest)).filter_map(names).collect();
         }
         if next.objects.iter().map(|name| name.to_string().len() + 1).sum::<usize>() > MOST_NAMES {
@@ -247,7 +257,7 @@ impl Keeper {
         let (source, mut problems, mut passing) = (self.source(file), Vec::new(), BTreeSet::new());
         let Some(Work { content, passed, .. }) = self.work.get(file) else { return (problems, passing) };
         let manifests = match content {
-            Ok(manifests) => manifests,
+            Ok(content) => &content.manifests,
             Err(problem) => return (vec![problem.clone()], passing),
         };
         let kinds = self.registry().cache().catalogue();
@@ -283,14 +293,31 @@ impl Keeper {
     async fn delete(&self, record: &mut Record, look: &FolderListing, claims: &Claims) -> Vec<String> {
         let (source, wants, mut problems) = (self.source(&record.file), self.wants(record, look), Vec::new());
         for name in std::mem::take(&mut record.objects) {
-            let goes = !wants.contains(&name) && !claims.is_wanted_besides(&name, &source);
-            if goes && let Err(status) = self.writer.remove(&name, &source).await {
-                problems.push(format!("{name} cannot be deleted: {}", status.message));
-                record.objects.insert(name);
+            if wants.contains(&name) || claims.is_wanted_besides(&name, &source) {
+                continue;
+            }
+            match self.writer.remove(&name, &source).await {
+                Ok(Removal::Done) => {}
+                Ok(Removal::Protected) => self.report_kept(&name, &record.file),
+                Err(status) => {
+                    problems.push(format!("{name} cannot be deleted: {}", status.message));
+                    record.objects.insert(name);
+                }
             }
         }
         record.objects.extend(wants);
         problems
+    }
+
+    fn report_kept(&self, name: &Name, file: &str) {
+        tracing::warn!(file, object = %name, "an object that holds data is not deleted with its manifest");
+        let Some(stored) = self.writer.live(&Record::target(&self.master, file)) else { return };
+        let message = format!(
+            "{file}: {name} is no longer in the file, and stays because it holds data; delete it with `xebec delete`. \
+             Objects with the annotation {}=true are deleted with their manifests",
+            claims::PRUNE
+        );
+        self.recorder.record(event(&stored, KEPT, message));
     }
 
     /// A record with what the folder says of its file.
@@ -326,7 +353,7 @@ impl Keeper {
         let stored = self.writer.save(&self.master, &next).await?;
         if !next.problem.is_empty() && before.is_none_or(|before| before.problem != next.problem) {
             tracing::warn!(file = next.file, problem = next.problem, "a manifest is not applied as it is");
-            self.recorder.record(event(&stored, &next));
+            self.recorder.record(event(&stored, FAILED, format!("{}: {}", next.file, next.problem)));
         }
         known.own.insert(next.file.clone(), next);
         Ok(())
@@ -357,14 +384,14 @@ fn is_gone(record: &Record, look: &FolderListing) -> bool {
     !look.files.contains_key(&record.file) && look.is_removed(&record.file, &record.folders)
 }
 
-fn event(stored: &Stored, record: &Record) -> ObjectEvent {
+fn event(stored: &Stored, reason: &'static str, message: String) -> ObjectEvent {
     let meta = stored.object.meta();
     ObjectEvent {
         regarding: ObjectRef::new(Resource::CONFIG_MAPS, NAMESPACE, &meta.name),
         uid: meta.uid.clone(),
         kind: EventType::Warning,
-        reason: FAILED,
-        message: format!("{}: {}", record.file, record.problem),
+        reason,
+        message,
         component: COMPONENT,
     }
 }

@@ -11,6 +11,7 @@
 
 mod claims;
 mod folder;
+mod incomplete;
 mod keeper;
 mod name;
 mod record;

@@ -11,6 +11,16 @@ use crate::request::Target;
 /// Where objects of namespaced kinds go that name no namespace.
 const DEFAULT: &str = "default";
 
+/// Resources whose deletion takes volumes or other objects with it.
+const HOLD_DATA: [&str; 6] = [
+    "namespaces",
+    "persistentvolumeclaims",
+    "persistentvolumes",
+    "customresourcedefinitions.apiextensions.k8s.io",
+    "volumesnapshots.snapshot.storage.k8s.io",
+    "volumesnapshotcontents.snapshot.storage.k8s.io",
+];
+
 /// An object, in whichever version. Unlike a [`Target`] it outlasts its kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Name {
@@ -63,6 +73,11 @@ impl FromStr for Name {
 }
 
 impl Name {
+    /// Whether deleting the object destroys data that no manifest can bring back.
+    pub(super) fn holds_data(&self) -> bool {
+        HOLD_DATA.contains(&self.resource.as_str())
+    }
+
     /// Where the object is kept; none if its kind is gone, and all objects of that kind with it.
     pub(super) fn target(&self, kinds: &Catalogue) -> Option<Target> {
         let (plural, group) = self.resource.split_once('.').unwrap_or((&self.resource, ""));

@@ -32,6 +32,8 @@ pub(super) struct Record {
     pub(super) file: String,
     /// The file that is wholly applied; empty while something is left to do.
     pub(super) applied: String,
+    /// The size of its last complete version, if that ended with a line break; else 0.
+    pub(super) terminated_size: u64,
     /// The directories that led to it.
     pub(super) folders: Vec<String>,
     /// The objects that it wants, and those that it wanted and that are not deleted yet.
@@ -62,7 +64,10 @@ impl Record {
     fn read(config_map: &Value) -> Record {
         let field = |name: &str| text(config_map, &format!("/data/{name}")).unwrap_or_default();
         let names = |name: &str| field(name).lines().filter_map(|line| line.parse().ok()).collect();
+        // Older releases noted only the stamp, which begins with the size.
+        let size = [field("terminatedSize"), field("applied").split('@').next().unwrap_or_default()];
         Record {
+            terminated_size: size.iter().find_map(|size| size.parse().ok()).unwrap_or_default(),
             file: field("file").to_owned(),
             applied: field("applied").to_owned(),
             folders: field("folders").lines().map(str::to_owned).collect(),
@@ -89,6 +94,7 @@ impl Record {
         let fields = [
             ("file", self.file.clone()),
             ("applied", self.applied.clone()),
+            ("terminatedSize", self.terminated_size.to_string()),
             ("folders", self.folders.join("\n")),
             ("objects", names(&self.objects)),
             ("passing", names(&self.passing)),
@@ -128,6 +134,7 @@ mod tests {
         let record = Record {
             file: "shop/web.yaml".into(),
             applied: "7@1.000000002".into(),
+            terminated_size: 0,
             folders: vec!["a-1".into(), "a-2".into()],
             objects: objects.into(),
             passing: ["jobs.batch/shop/migrate".parse().unwrap()].into(),

@@ -257,3 +257,97 @@ async fn two_masters_do_not_fight_over_an_object() {
     assert_eq!(says(&fixture, "a").as_deref(), Some("second"));
     assert_eq!((config_map(&fixture, "a").unwrap()["metadata"]["uid"].clone(), problems(&fixture)), (uid, Vec::new()));
 }
+
+#[tokio::test]
+async fn an_empty_or_truncated_file_changes_and_deletes_nothing() {
+    let fixture = cluster().await;
+    let mut master = Master::new(&fixture, "m1");
+    let file = master.root().join("web.yaml");
+    let whole = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  text: complete\n---\n\
+                 apiVersion: v1\nkind: ConfigMap\nmetadata: {name: b}\n";
+    fs::write(&file, whole).unwrap();
+    master.turn().await;
+    let cut = &whole[..whole.find("lete").unwrap()];
+    let empty_list = "{\"apiVersion\": \"v1\", \"kind\": \"List\", \"items\": []}\n";
+    let empty = ["", "\n", "---\n# Source: db/templates/all.yaml\n", empty_list].map(|text| (text, incomplete::EMPTY));
+    for (text, problem) in empty.into_iter().chain([(cut, incomplete::CUT_OFF)]) {
+        fs::write(&file, text).unwrap();
+        master.turn().await;
+        assert_eq!(says(&fixture, "a").as_deref(), Some("complete"), "{text:?}");
+        assert!(config_map(&fixture, "b").is_some(), "{text:?}");
+        assert_eq!(problems(&fixture), [("web.yaml".to_owned(), problem.to_owned())], "{text:?}");
+    }
+    fs::write(&file, format!("{cut}\n")).unwrap();
+    master.turn().await;
+    assert_eq!((says(&fixture, "a").as_deref(), config_map(&fixture, "b")), (Some("comp"), None));
+    assert!(problems(&fixture).is_empty());
+}
+
+#[tokio::test]
+async fn a_file_is_not_applied_while_its_writer_has_it_open() {
+    let fixture = cluster().await;
+    let mut master = Master::new(&fixture, "m1");
+    master.write("web.yaml", &[("a", "one"), ("b", "one")]);
+    master.turn().await;
+    let path = master.root().join("web.yaml");
+    let (_reader, writer) = (fs::File::open(&path).unwrap(), fs::File::create(&path).unwrap());
+    master.write("web.yaml", &[("a", "two")]);
+    master.turn().await;
+    assert_eq!([says(&fixture, "a"), says(&fixture, "b")], [Some("one".to_owned()), Some("one".to_owned())]);
+    assert!(problems(&fixture)[0].1.contains("is writing it"), "{:?}", problems(&fixture));
+    drop(writer);
+    master.turn().await;
+    assert_eq!([says(&fixture, "a"), says(&fixture, "b")], [Some("two".to_owned()), None]);
+}
+
+const DATA: &str = "
+{apiVersion: v1, kind: Namespace, metadata: {name: shop}}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: scratch, annotations: {xebec.dev/prune: 'true'}}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: db}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: disk, annotations: {xebec.dev/prune: 'false'}}
+spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, hostPath: {path: /srv/disk}}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: orders.shop.example}
+spec:
+  group: shop.example
+  scope: Namespaced
+  names: {plural: orders, kind: Order}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+";
+
+#[tokio::test]
+async fn objects_that_hold_data_are_deleted_only_if_they_opt_in() {
+    let fixture = cluster().await;
+    let mut master = Master::new(&fixture, "m1");
+    let file = master.root().join("db.yaml");
+    fs::write(&file, DATA).unwrap();
+    master.turn().await;
+    let names = records(&fixture.cache).remove(0).1.objects;
+    let staying = || {
+        let stays = |name: &&name::Name| {
+            let target = name.target(&fixture.cache.catalogue()).unwrap();
+            let live = fixture.cache.get(target.kind, target.namespace.as_deref(), &target.name);
+            live.is_some_and(|live| live.object.meta().deletion_timestamp.is_none())
+        };
+        names.iter().filter(stays).map(ToString::to_string).collect::<Vec<_>>()
+    };
+    let mut expected = staying();
+    assert_eq!(expected.len(), 5, "{expected:?}");
+    fs::remove_file(&file).unwrap();
+    master.turn().await;
+    expected.retain(|name| name != "namespaces/scratch");
+    assert_eq!((staying(), records(&fixture.cache)), (expected, Vec::new()));
+    let cache = &fixture.cache;
+    let events = cache.wait_until(|| cache.list(&EVENT, Some(record::NAMESPACE)).len() == 4);
+    tokio::time::timeout(Duration::from_secs(10), events).await.unwrap();
+}

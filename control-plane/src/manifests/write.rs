@@ -23,6 +23,14 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// To write an object that others write all the time.
 const TRIES: usize = 5;
 
+/// What became of an object that its file no longer has.
+pub(super) enum Removal {
+    /// It is deleted, or was not the file's to delete.
+    Done,
+    /// The file created it, but it stays because it holds data.
+    Protected,
+}
+
 /// Writes objects and records.
 pub(super) struct Writer {
     registry: Registry,
@@ -73,15 +81,16 @@ impl Writer {
         Err(refusal)
     }
 
-    /// Deletes an object that the file has made, and lets go of one that was there before.
-    pub(super) async fn remove(&self, name: &Name, source: &str) -> Result<(), Status> {
-        let Some(target) = name.target(&self.registry.cache().catalogue()) else { return Ok(()) };
-        let Some(live) = self.live(&target) else { return Ok(()) };
+    /// Deletes an object that the file has made, and lets go of one that was there before or that holds data.
+    pub(super) async fn remove(&self, name: &Name, source: &str) -> Result<Removal, Status> {
+        let Some(target) = name.target(&self.registry.cache().catalogue()) else { return Ok(Removal::Done) };
+        let Some(live) = self.live(&target) else { return Ok(Removal::Done) };
         let meta = live.object.meta();
         if !claims::has(source, meta) {
-            return Ok(());
+            return Ok(Removal::Done);
         }
-        let removed = if claims::is_made(meta) {
+        let is_protected = claims::is_made(meta) && claims::is_protected(name, meta);
+        let removed = if claims::is_made(meta) && !is_protected {
             let preconditions = Preconditions { uid: Some(meta.uid.clone()), resource_version: None };
             // Pods of a Job would stay otherwise.
             let propagation = Some(Propagation::Background);
@@ -93,8 +102,8 @@ impl Writer {
         };
         match removed {
             // It is gone, or another one has its name.
-            Err(status) if matches!(status.reason, Reason::NotFound | Reason::Conflict) => Ok(()),
-            removed => removed,
+            Err(status) if matches!(status.reason, Reason::NotFound | Reason::Conflict) => Ok(Removal::Done),
+            removed => removed.map(|()| if is_protected { Removal::Protected } else { Removal::Done }),
         }
     }
 
