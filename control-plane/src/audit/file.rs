@@ -10,6 +10,9 @@ use jiff::Timestamp;
 
 use super::AuditConfig;
 
+/// The time in the name of a rotated file.
+const STAMP: &str = "%Y-%m-%dT%H-%M-%S.%6f";
+
 /// The file, and the bounds it keeps.
 pub(super) struct RotatingFile {
     path: PathBuf,
@@ -61,7 +64,7 @@ impl RotatingFile {
 
     fn rotate(&mut self) -> std::io::Result<()> {
         self.file.flush()?;
-        let stamp = Timestamp::now().strftime("%Y-%m-%dT%H-%M-%S.%6f");
+        let stamp = Timestamp::now().strftime(STAMP);
         std::fs::rename(&self.path, self.path.with_file_name(format!("{}-{stamp}.log", stem(&self.path))))?;
         self.file = BufWriter::new(open(&self.path)?);
         self.bytes = 0;
@@ -87,15 +90,23 @@ impl RotatingFile {
     }
 
     fn put_aside(&self) -> std::io::Result<Vec<PathBuf>> {
-        let folder = self.path.parent().unwrap_or(Path::new("."));
+        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let prefix = format!("{}-", stem(&self.path));
         let entries = std::fs::read_dir(folder)?.filter_map(|entry| Some(entry.ok()?.path()));
         let is_ours = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            name.starts_with(&prefix) && name.ends_with(".log")
+            name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".log")).is_some_and(is_stamp)
         };
         Ok(entries.filter(is_ours).collect())
     }
+}
+
+/// Whether rotation could have written this. The directory may hold other programs' files, such as kube-apiserver's, whose times have
+/// three decimals.
+fn is_stamp(text: &str) -> bool {
+    let example = Timestamp::UNIX_EPOCH.strftime(STAMP).to_string();
+    let fits = |(found, wanted): (u8, u8)| found == wanted || (found.is_ascii_digit() && wanted.is_ascii_digit());
+    text.len() == example.len() && text.bytes().zip(example.bytes()).all(fits)
 }
 
 fn open(path: &Path) -> std::io::Result<File> {
@@ -134,5 +145,23 @@ mod tests {
         }
         let again = RotatingFile::open(path, config).unwrap();
         assert_eq!(again.bytes, newest.len() as u64);
+    }
+
+    #[test]
+    fn rotation_deletes_only_files_that_it_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let others = ["k8s-backup.log", "k8s-2020-01-01.log", "k8s-2020-01-01T00-00-00.000.log"];
+        let (sibling, own) = ("k8s-m2-2020-01-01T00-00-00.000000.log", "k8s-2020-01-01T00-00-00.000000.log");
+        for name in others.into_iter().chain([sibling, own]) {
+            File::create(dir.path().join(name)).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        }
+        let config = AuditConfig { max_bytes: 1, ..AuditConfig::default() };
+        let mut file = RotatingFile::open(dir.path().join("k8s.log"), config).unwrap();
+        file.write("one\n");
+        file.write("two\n");
+        for name in others.into_iter().chain([sibling]) {
+            assert!(dir.path().join(name).exists(), "{name}");
+        }
+        assert!(!dir.path().join(own).exists());
     }
 }
