@@ -48,11 +48,12 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {
     let secret = entry.object.to_value();
     let Some(name) = account(entry).filter(|_| secret["type"] == TYPE) else { return Outcome::default() };
     let known = entry.meta().annotations.get(UID);
-    match (world.get(&object.sibling(Resource::SERVICE_ACCOUNTS, name)), known) {
+    let owner = object.sibling(Resource::SERVICE_ACCOUNTS, name);
+    match (world.get(&owner), known) {
         (Some(account), _) if known.is_none_or(|uid| *uid == account.meta().uid) => {
             Outcome::of(fill(world, entry, &secret, account).into_iter().collect())
         }
-        (None, None) => Outcome::default(),
+        (None, _) if known.is_none() || world.is_undecodable(&owner) => Outcome::default(),
         _ => Outcome::of(vec![Action::Delete { target: entry.exactly(), grace_seconds: None, propagation: None }]),
     }
 }

@@ -63,7 +63,10 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 /// Whether its node is gone, or it is to stop on one that is lost.
 fn is_stranded(world: &World, pod: &Entry) -> bool {
     let Some(node) = pod.facts.pod().and_then(|facts| facts.node.as_ref()) else { return false };
-    world.node(node).is_none_or(|node| pod.is_deleting() && (is_lost(node) || is_out_of_service(node)))
+    match world.node(node) {
+        Some(node) => pod.is_deleting() && (is_lost(node) || is_out_of_service(node)),
+        None => world.is_absent(&ObjectRef::cluster(Resource::NODES, node)),
+    }
 }
 
 fn is_lost(node: &NodeFacts) -> bool {

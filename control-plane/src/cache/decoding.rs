@@ -1,5 +1,6 @@
 //! From a value of the store to an object: decrypted, read, and in the form that its kind has now.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 
 use xebec_api::kinds::SECRET;
@@ -8,6 +9,9 @@ use xebec_kv::{KeyValue, State};
 
 use super::{Cache, CachedObject, Objects, Stored, keys};
 use crate::encryption::{Keyring, OpenError};
+
+/// Group, plural, namespace and name of objects.
+pub(super) type ObjectNames = Arc<BTreeSet<[String; 4]>>;
 
 /// Why the cache lacks an object that the store holds.
 #[derive(Debug, thiserror::Error)]
@@ -53,10 +57,32 @@ impl Cache {
         true
     }
 
+    /// The objects that the store holds and the cache cannot show. Controllers must not take them for deleted.
+    pub(crate) fn undecodable(&self) -> ObjectNames {
+        self.undecodable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Keeps [`Cache::undecodable`] current. A deleted key counts as decoded.
+    pub(super) fn note_decoding(&self, key: &[u8], is_decoded: bool) {
+        let mut names = self.undecodable.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_decoded && names.is_empty() {
+            return;
+        }
+        let Some(key) = keys::parse(key) else { return };
+        let name = [key.group, key.plural, key.namespace.unwrap_or_default(), key.name].map(str::to_owned);
+        if !is_decoded {
+            Arc::make_mut(&mut *names).insert(name);
+        } else if names.contains(&name) {
+            Arc::make_mut(&mut *names).remove(&name);
+        }
+    }
+
     pub(super) fn decode_all(&self, kind: &Kind, pairs: impl Iterator<Item = KeyValue>) -> Objects {
         let mut objects = Objects::new();
         for pair in pairs {
-            match self.decode(kind, &pair) {
+            let decoded = self.decode(kind, &pair);
+            self.note_decoding(&pair.key, decoded.is_ok());
+            match decoded {
                 Ok(entry) => drop(objects.insert(pair.key, entry)),
                 Err(error) => error.report(&pair.key),
             }

@@ -102,6 +102,7 @@ pub struct Cache {
     limits: Limits,
     /// What Secrets are decrypted with.
     keys: Arc<Keyring>,
+    undecodable: Mutex<decoding::ObjectNames>,
 }
 
 /// One kind's history behind its lock, which nobody holds for longer than it takes to copy a pointer or to take in one
@@ -149,7 +150,8 @@ impl Cache {
         let served = ArcSwap::from_pointee(ServedKinds { catalogue, kind_caches });
         let (all, gate, revision) = (KindCache::new(None), RwLock::new(()), watch::Sender::new(0));
         let (pods_by_node, slices_by_service) = Default::default();
-        Arc::new(Cache { served, all, pods_by_node, slices_by_service, gate, revision, limits, keys })
+        let undecodable = Mutex::default();
+        Arc::new(Cache { served, all, pods_by_node, slices_by_service, gate, revision, limits, keys, undecodable })
     }
 
     /// The kinds that there are now.
@@ -307,7 +309,9 @@ impl Cache {
     fn take_in(&self, event: &Event, woken: &mut Vec<Arc<Wakeup>>) {
         let Some(kind_cache) = self.cache_of(&event.key) else { return };
         let Some(kind) = kind_cache.kind else { return };
-        let current = match event.current.as_ref().map(|pair| self.decode(kind, pair)).transpose() {
+        let decoded = event.current.as_ref().map(|pair| self.decode(kind, pair)).transpose();
+        self.note_decoding(&event.key, decoded.is_ok());
+        let current = match decoded {
             Ok(current) => current,
             Err(error) => return error.report(&event.key),
         };

@@ -341,3 +341,17 @@ async fn who_asks_for_a_name_a_node_or_a_label_is_not_shown_the_others() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_object_that_cannot_be_decoded_is_known_to_exist() {
+    let (cache, mut state) = (Cache::new(Limits::default()), xebec_kv::State::default());
+    let key = keys::object(kind("configmaps"), Some("default"), "a");
+    let success = vec![xebec_kv::Op::Put { key, value: "damaged".into(), lease: 0 }];
+    let body = xebec_kv::Body::Txn(xebec_kv::Txn { success, ..Default::default() });
+    state.apply(&xebec_kv::Command { request_id: Default::default(), time_ms: 0, body });
+    cache.restored(&state);
+    assert!(cache.undecodable().contains(&["", "configmaps", "default", "a"].map(str::to_owned)));
+    let repaired = put(&mut state, "a", "1");
+    cache.applied(&state, &repaired);
+    assert!(cache.undecodable().is_empty());
+}

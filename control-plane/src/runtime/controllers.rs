@@ -159,6 +159,7 @@ impl<'a> Controllers<'a> {
             return now + FAR;
         }
         self.queue.ring(now);
+        self.world.undecodable = self.parts.registry.cache().undecodable();
         self.monitor.measure(&*self.parts.nodes, &mut self.world);
         let moment = self.moment();
         self.metrics.begin(&self.world, moment);

@@ -6,14 +6,15 @@
 //! * Orphan: the owner has finalizer `orphan`; its dependents lose their references to it first (`waiting.rs`).
 //!
 //! The world is one revision of everything, so an owner that is not in it does not exist: references are made by those
-//! who know the owner's uid, and so after it was created.
+//! who know the owner's uid, and so after it was created. The exceptions are kinds that the masters do not store and
+//! objects that they cannot decode: such an owner counts as present.
 
 mod absent;
 mod waiting;
 
 use std::collections::BTreeSet;
 
-use crate::action::Outcome;
+use crate::action::{Outcome, Propagation};
 use crate::controller::{Controller, Key};
 use crate::resource::ObjectRef;
 use crate::world::{Entry, Transition, World};
@@ -43,8 +44,16 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
 
 /// Whether it is being deleted and something must become of its dependents first.
 fn waits(entry: &Entry) -> bool {
-    let finalizers = &entry.meta().finalizers;
-    entry.is_deleting() && finalizers.iter().any(|finalizer| finalizer == FOREGROUND || finalizer == ORPHAN)
+    entry.is_deleting() && (has_finalizer(entry, FOREGROUND) || has_finalizer(entry, ORPHAN))
+}
+
+fn has_finalizer(entry: &Entry, name: &str) -> bool {
+    entry.meta().finalizers.iter().any(|finalizer| finalizer == name)
+}
+
+/// How a dependent is deleted. Any other policy would remove its `orphan` finalizer, and then delete what that was to keep.
+fn propagation(dependent: &Entry, usual: Propagation) -> Propagation {
+    if has_finalizer(dependent, ORPHAN) { Propagation::Orphan } else { usual }
 }
 
 pub(crate) fn reconcile(world: &World, object: &ObjectRef) -> Outcome {

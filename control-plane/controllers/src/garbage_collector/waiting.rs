@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{FOREGROUND, ORPHAN};
+use super::absent::is_gone;
+use super::{FOREGROUND, ORPHAN, has_finalizer, propagation};
 use crate::action::{Action, Propagation};
 use crate::workload::owners::without_owner;
 use crate::world::{Entry, World};
@@ -12,12 +13,7 @@ const BATCH: usize = 500;
 
 /// Deals with the dependents, or, when none is left that matters, takes off the finalizer.
 pub(super) fn help(world: &World, owner: &Entry) -> Vec<Action> {
-    let finalizers = &owner.meta().finalizers;
-    if finalizers.iter().any(|finalizer| finalizer == ORPHAN) {
-        orphan(world, owner)
-    } else {
-        delete_first(world, owner)
-    }
+    if has_finalizer(owner, ORPHAN) { orphan(world, owner) } else { delete_first(world, owner) }
 }
 
 fn orphan(world: &World, owner: &Entry) -> Vec<Action> {
@@ -56,15 +52,17 @@ fn waiting_for<'a>(world: &'a World, entry: &'a Entry) -> BTreeSet<&'a str> {
 }
 
 fn goes_last(owner: &Entry) -> bool {
-    owner.is_deleting() && owner.meta().finalizers.iter().any(|finalizer| finalizer == FOREGROUND)
+    owner.is_deleting() && has_finalizer(owner, FOREGROUND)
 }
 
-/// Deletes a dependent. If somebody else owns it who is there to stay, it stays too, and forgets this owner.
+/// Deletes a dependent, unless it has another owner that may exist and is not deleting its dependents: then it only loses this one.
 fn delete_or_disown(world: &World, dependent: &Entry, uid: &str) -> Action {
-    let others = dependent.meta().owner_references.iter().filter(|owner| owner.uid != uid);
-    let stays = others.filter_map(|owner| world.by_uid(&owner.uid)).any(|owner| !owner.is_deleting());
+    let mut others = dependent.meta().owner_references.iter().filter(|owner| owner.uid != uid);
+    let stays =
+        others.any(|owner| !is_gone(world, dependent, owner) && !world.by_uid(&owner.uid).is_some_and(goes_last));
     if stays {
         return without_owner(dependent, uid);
     }
-    Action::Delete { target: dependent.anyhow(), grace_seconds: None, propagation: Some(Propagation::Foreground) }
+    let propagation = Some(propagation(dependent, Propagation::Foreground));
+    Action::Delete { target: dependent.anyhow(), grace_seconds: None, propagation }
 }

@@ -18,6 +18,7 @@ mod metrics;
 mod ranges;
 mod reads;
 mod taints;
+mod undecodable;
 mod zone;
 
 use std::collections::BTreeMap;
@@ -134,6 +135,8 @@ pub struct World {
     usage: BTreeMap<ObjectRef, PodUsage>,
     metrics: BTreeMap<MetricQuery, MetricAnswer>,
     untimed: Untimed,
+    /// Objects that the store holds and the watch cache cannot decode: group, plural, namespace and name.
+    pub undecodable: Arc<std::collections::BTreeSet<[String; 4]>>,
 }
 
 impl World {
@@ -152,6 +155,7 @@ impl World {
             usage: BTreeMap::new(),
             metrics: BTreeMap::new(),
             untimed: Untimed::default(),
+            undecodable: Arc::default(),
         }
     }
 

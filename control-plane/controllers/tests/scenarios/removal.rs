@@ -440,3 +440,68 @@ fn of_pods_that_have_ended_the_oldest_go_when_there_are_too_many() {
         "#]],
     );
 }
+
+/// A pod with these owners, each by API version, kind and name. The uid of `web` is that of [`replica_set`].
+fn dependent(name: &str, owners: &[(&str, &str, &str)], finalizers: &[&str]) -> serde_json::Value {
+    let owner = |(version, kind, name): &(&str, &str, &str)| {
+        let uid = if *kind == "Pod" { format!("uid-of-{name}") } else { format!("uid-of-set-{name}") };
+        json!({"apiVersion": version, "kind": kind, "name": name, "uid": uid, "blockOwnerDeletion": true})
+    };
+    let owners: Vec<_> = owners.iter().map(owner).collect();
+    let metadata = json!({"uid": format!("uid-of-{name}"), "ownerReferences": owners, "finalizers": finalizers});
+    pod(name, "other", json!({"metadata": metadata}))
+}
+
+fn pod_names(cluster: &Cluster) -> Vec<&str> {
+    cluster.all(Resource::PODS).into_iter().filter_map(|pod| pod["metadata"]["name"].as_str()).collect()
+}
+
+#[test]
+fn a_dependent_with_the_orphan_finalizer_leaves_its_own_dependents() {
+    for propagation in [Propagation::Background, Propagation::Foreground] {
+        let middle = dependent("b", &[("v1", "Pod", "a")], &["orphan"]);
+        let mut cluster = Cluster::of([dependent("a", &[], &[]), middle, dependent("c", &[("v1", "Pod", "b")], &[])]);
+        cluster.delete(&ObjectRef::new(Resource::PODS, "default", "a"), None, Some(propagation));
+        cluster.settle();
+        assert_eq!(pod_names(&cluster), ["c"], "{propagation:?}");
+    }
+}
+
+#[test]
+fn foreground_deletion_spares_a_dependent_whose_other_owner_may_keep_it() {
+    let orphaning = json!({"metadata": {"deletionTimestamp": START}});
+    for other in [("metrics.example/v1", "Aggregated", "x"), ("v1", "Pod", "orphaning")] {
+        let cluster = Cluster::of([
+            deleting("foregroundDeletion"),
+            with(dependent("orphaning", &[], &["orphan"]), orphaning.clone()),
+            dependent("a", &[("apps/v1", "ReplicaSet", "web"), other], &[]),
+        ]);
+        let actions = cluster.would(Controller::GarbageCollector, &set("web"));
+        assert!(actions.starts_with("patch pods/default/a") && !actions.contains("delete "), "{other:?}: {actions}");
+    }
+}
+
+#[test]
+fn nothing_is_deleted_because_another_object_cannot_be_decoded() {
+    let reference_to_claim = json!({"namespace": "default", "name": "data", "uid": "u"});
+    let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"},
+        "spec": {"capacity": {"storage": "1Gi"}, "claimRef": reference_to_claim}, "status": {"phase": "Bound"}});
+    let account = json!({"kubernetes.io/service-account.name": "ci", "kubernetes.io/service-account.uid": "u"});
+    let token = json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
+        "metadata": {"name": "token", "namespace": "default", "annotations": account}});
+    let owned = dependent("a", &[("v1", "Secret", "key")], &[]);
+    for (controller, object, undecodable) in [
+        (Controller::GarbageCollector, owned, ["", "secrets", "default", "key"]),
+        (Controller::VolumeBinding, volume, ["", "persistentvolumeclaims", "default", "data"]),
+        (Controller::AccountSecret, token, ["", "serviceaccounts", "default", "ci"]),
+        (Controller::PodGc, pod("a", "web", running("n1", "10.42.0.5")), ["", "nodes", "", "n1"]),
+    ] {
+        let name = reference(&object);
+        let mut cluster = Cluster::of([object]);
+        cluster.now += 60;
+        let key = Key::new(controller, name);
+        assert!(!reconcile(&cluster.world, &key, at(cluster.now)).actions.is_empty(), "{key}: its object is gone");
+        cluster.world.undecodable = std::sync::Arc::new([undecodable.map(str::to_owned)].into());
+        assert!(reconcile(&cluster.world, &key, at(cluster.now)).actions.is_empty(), "{key}");
+    }
+}

@@ -39,7 +39,10 @@ pub(super) fn reconcile(world: &World, entry: &Entry, volume: &VolumeFacts, now:
 fn claim_state(world: &World, entry: &Entry, volume: &VolumeFacts) -> ClaimState {
     let Some(reference) = volume.claim.as_ref().filter(|claim| !claim.uid.is_empty()) else { return ClaimState::Free };
     let claim = claim_of(volume).and_then(|claim| world.get(&claim)).filter(|claim| claim.meta().uid == reference.uid);
-    let Some(claim) = claim else { return ClaimState::Left };
+    let Some(claim) = claim else {
+        let may_exist = claim_of(volume).is_some_and(|claim| world.is_undecodable(&claim));
+        return if may_exist { ClaimState::Unclear } else { ClaimState::Left };
+    };
     let Some(claim) = claim.facts.claim() else { return ClaimState::Unclear };
     match claim.volume.as_deref() {
         None => ClaimState::Reserved,
