@@ -128,7 +128,10 @@ pub(crate) struct SourceArguments {
     /// Its region [default: us-east-1]
     #[arg(long, env = "XEBEC_S3_REGION", value_name = "NAME")]
     pub(crate) s3_region: Option<String>,
-    /// File with aws_access_key_id and aws_secret_access_key, mode 0600 [default: the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY]
+    /// How its buckets are addressed: `path` for HOST/BUCKET, or `dns` for BUCKET.HOST (virtual-hosted style) [default: path]
+    #[arg(long, env = "XEBEC_S3_BUCKET_LOOKUP", value_name = "STYLE")]
+    pub(crate) s3_bucket_lookup: Option<String>,
+    /// File with aws_access_key_id and aws_secret_access_key, or with a role; mode 0600 [default: the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY]
     #[arg(long, env = "XEBEC_S3_CREDENTIALS_FILE", value_name = "FILE")]
     pub(crate) s3_credentials_file: Option<PathBuf>,
     /// Who has signed its certificate [default: whom the system trusts]

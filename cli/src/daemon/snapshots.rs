@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use xebec_api::cron::Schedule;
-use xebec_control_plane::cluster::snapshots::{BucketConfig, DIRECTORY, Retention, SnapshotConfig};
+use xebec_control_plane::cluster::snapshots::{BucketConfig, DIRECTORY, Endpoint, Retention, SnapshotConfig};
 
 use super::server::without_secret;
 use crate::args::ServerArguments;
@@ -39,7 +39,7 @@ pub(crate) fn dir(settings: &ServerArguments, data_dir: &Path) -> PathBuf {
 pub(crate) fn bucket(settings: &ServerArguments) -> Result<Option<BucketConfig>, SettingsError> {
     let ServerArguments { s3_endpoint, s3_region, s3_credentials_file, s3_ca_file, .. } = settings;
     let Some(store) = &settings.snapshot_store else {
-        let is_reached = s3_endpoint.is_some() || s3_region.is_some();
+        let is_reached = s3_endpoint.is_some() || s3_region.is_some() || settings.s3_bucket_lookup.is_some();
         if is_reached || s3_credentials_file.is_some() || s3_ca_file.is_some() {
             let why = "settings that begin with --s3 only say how that store is reached";
             return Err(SettingsError::Missing { flag: "snapshot-store", why });
@@ -52,11 +52,26 @@ pub(crate) fn bucket(settings: &ServerArguments) -> Result<Option<BucketConfig>,
     });
     Ok(Some(BucketConfig {
         address: settings::parse("snapshot-store", store, "s3://BUCKET or s3://BUCKET/PREFIX")?,
-        endpoint: endpoint.transpose()?,
+        endpoint: with_lookup(endpoint.transpose()?, settings)?,
         region: s3_region.clone(),
         ca_file: s3_ca_file.clone(),
         credentials_file: s3_credentials_file.clone(),
     }))
+}
+
+/// The server, with the way in which its buckets are addressed.
+fn with_lookup(endpoint: Option<Endpoint>, settings: &ServerArguments) -> Result<Option<Endpoint>, SettingsError> {
+    let Some(lookup) = settings.s3_bucket_lookup.as_deref().filter(|lookup| *lookup != "path") else {
+        return Ok(endpoint);
+    };
+    let aws = || format!("s3.{}.amazonaws.com", settings.s3_region.as_deref().unwrap_or("us-east-1")).parse().ok();
+    let hosted = endpoint.or_else(aws).filter(|_| lookup == "dns").and_then(Endpoint::virtual_hosted);
+    let expected = "`path`, or `dns` for a server that has a DNS name";
+    hosted.map(Some).ok_or_else(|| SettingsError::Value {
+        flag: "s3-bucket-lookup",
+        value: lookup.to_owned(),
+        expected,
+    })
 }
 
 fn schedule(text: &str) -> Result<Schedule> {
@@ -97,6 +112,14 @@ mod tests {
     }
 
     #[test]
+    fn buckets_of_aws_can_be_addressed_by_host_name() {
+        let config =
+            read("{snapshot-store: 's3://b', s3-region: eu-west-1, s3-bucket-lookup: dns}").expect("it is good");
+        let expected = "s3.eu-west-1.amazonaws.com".parse::<Endpoint>().expect("a server").virtual_hosted();
+        assert_eq!(config.bucket.expect("there is a store").endpoint, expected);
+    }
+
+    #[test]
     fn what_cannot_be_meant_is_refused_by_its_flag() {
         for (settings, expect) in [
             (
@@ -105,6 +128,8 @@ mod tests {
             ),
             ("snapshot-schedule: 0 0 31 2 *", "--snapshot-schedule: \"0 0 31 2 *\" never comes"),
             ("snapshot-store: /srv", "--snapshot-store: \"/srv\" is not s3://BUCKET"),
+            ("{snapshot-store: 's3://b', s3-bucket-lookup: host}", "--s3-bucket-lookup: \"host\" is not"),
+            ("{snapshot-store: 's3://b', s3-bucket-lookup: dns, s3-endpoint: 10.0.0.1}", "--s3-bucket-lookup: \"dns\""),
             ("s3-region: here", "--snapshot-store is needed"),
             ("{snapshot-store: 's3://b', s3-endpoint: 'https://key:word@minio'}", "--s3-endpoint: \"(not shown)\""),
         ] {

@@ -15,8 +15,15 @@ use crate::print;
 use crate::settings::{self, SettingsError};
 
 /// The settings that say where snapshots are.
-const SETTINGS: [&str; 6] =
-    ["s3-ca-file", "s3-credentials-file", "s3-endpoint", "s3-region", "snapshot-dir", "snapshot-store"];
+const SETTINGS: [&str; 7] = [
+    "s3-bucket-lookup",
+    "s3-ca-file",
+    "s3-credentials-file",
+    "s3-endpoint",
+    "s3-region",
+    "snapshot-dir",
+    "snapshot-store",
+];
 /// Of the names that are shown to choose from.
 const SHOWN: usize = 5;
 
@@ -103,6 +110,7 @@ fn settings(arguments: &SourceArguments) -> Result<ServerArguments, SettingsErro
         snapshot_store: arguments.snapshot_store.clone(),
         s3_endpoint: arguments.s3_endpoint.clone(),
         s3_region: arguments.s3_region.clone(),
+        s3_bucket_lookup: arguments.s3_bucket_lookup.clone(),
         s3_credentials_file: arguments.s3_credentials_file.clone(),
         s3_ca_file: arguments.s3_ca_file.clone(),
         ..ServerArguments::default()

@@ -49,14 +49,18 @@ pub enum SnapshotError {
     /// There is nothing to prove ourselves with.
     #[error(
         "there are no credentials for {address}: give --s3-credentials-file, or the variables AWS_ACCESS_KEY_ID and \
-         AWS_SECRET_ACCESS_KEY"
+         AWS_SECRET_ACCESS_KEY; for the role of an EC2 instance, that file says `credential_source = Ec2InstanceMetadata`"
     )]
     NoCredentials {
         /// The store.
         address: String,
     },
     /// A file of credentials that holds none.
-    #[error("{} has no aws_access_key_id and aws_secret_access_key, each in a line `NAME = VALUE`", path.display())]
+    #[error(
+        "{} has no aws_access_key_id and aws_secret_access_key, each in a line `NAME = VALUE`, and names no role by \
+         `credential_source = Ec2InstanceMetadata` or by role_arn and web_identity_token_file",
+        path.display()
+    )]
     BadCredentials {
         /// The file.
         path: PathBuf,

@@ -19,7 +19,7 @@ use xebec_store::Summary;
 
 use crate::support::*;
 use s3_double::Trouble::{BreakOff, HangUp, Refuse, Spare};
-use s3_double::{ACCESS_KEY, S3Double};
+use s3_double::{ACCESS_KEY, Checksums, S3Double};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
@@ -74,6 +74,36 @@ async fn a_snapshot_reaches_a_store_that_fails_now_and_then_and_comes_back() {
 
     only_surplus_is_deleted(&m1, &double, place.trim_start_matches("s3://")).await;
     m1.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshots_reach_stores_that_require_checksums_and_stores_that_refuse_them() {
+    let (dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let double = S3Double::start().await;
+    let snapshots = keeping("off", &bucket(&double, elsewhere.path()));
+    let m1 = Master::start(ServerConfig { snapshots, ..first(dir.path(), "m1") }).await.unwrap();
+    for (name, checksums) in [("locked", Checksums::Required), ("old", Checksums::Refused)] {
+        double.set_checksums(checksums);
+        create_soon(&m1, CONFIG_MAPS, config_map(name)).await;
+        let saved = save(&m1).await.unwrap();
+        assert!(double.paths().iter().any(|path| path.ends_with(&saved[1].name)), "{checksums:?}");
+    }
+    m1.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_store_is_reached_with_the_credentials_of_a_role() {
+    let (dir, double) = (tempfile::tempdir().unwrap(), S3Double::start().await);
+    let (config, token, endpoint) = (bucket(&double, dir.path()), dir.path().join("token"), double.endpoint());
+    std::fs::write(&token, "identity").unwrap();
+    double.put("backups/xebec/c/20200131T120000Z-1-m1.snap");
+    for settings in [
+        format!("credential_source = Ec2InstanceMetadata\nec2_metadata_service_endpoint = {endpoint}/\n"),
+        format!("role_arn = backup\nweb_identity_token_file = {}\nendpoint_url_sts = {endpoint}\n", token.display()),
+    ] {
+        std::fs::write(config.credentials_file.as_ref().unwrap(), &settings).unwrap();
+        assert_eq!(Bucket::open(&config).unwrap().all().await.unwrap().len(), 1, "{settings}");
+    }
 }
 
 /// What is in the store's one snapshot.

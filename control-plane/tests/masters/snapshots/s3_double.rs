@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::{Method, Request, Response};
@@ -15,6 +17,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::PrivateKeyDer;
+use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 
 /// Whom it lets in.
@@ -33,8 +36,20 @@ pub(crate) enum Trouble {
     Spare,
 }
 
+/// What it thinks of checksums in uploads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Checksums {
+    #[default]
+    Optional,
+    /// As in a bucket with Object Lock.
+    Required,
+    /// As on servers that do not know them.
+    Refused,
+}
+
 #[derive(Default)]
 struct Contents {
+    checksums: Checksums,
     /// By bucket and key: `backups/a/b`.
     objects: BTreeMap<String, Bytes>,
     /// The parts of what is not complete, by id.
@@ -83,6 +98,10 @@ impl S3Double {
         self.contents().troubles.extend(troubles);
     }
 
+    pub(crate) fn set_checksums(&self, checksums: Checksums) {
+        self.contents().checksums = checksums;
+    }
+
     /// Those that no request has met yet.
     pub(crate) fn troubles(&self) -> usize {
         self.contents().troubles.len()
@@ -127,11 +146,23 @@ async fn answer(request: Request<Incoming>, contents: Arc<Mutex<Contents>>) -> i
         Some(Trouble::HangUp) => return Err(io::ErrorKind::ConnectionAborted.into()),
         Some(Trouble::BreakOff | Trouble::Spare) | None => {}
     }
+    let path = parts.uri.path().trim_matches('/');
+    let query = Query(parts.uri.query().unwrap_or_default());
+    if let Some(answer) = role(path, &query, header("x-aws-ec2-metadata-token")) {
+        return Ok(answer);
+    }
+    let checksum = header("x-amz-checksum-sha256");
+    let is_refused = match contents.checksums {
+        Checksums::Optional => false,
+        Checksums::Required => parts.method == Method::PUT && checksum != STANDARD.encode(Sha256::digest(&body)),
+        Checksums::Refused => !checksum.is_empty(),
+    };
+    if is_refused {
+        return Ok(refusal(400, "InvalidRequest"));
+    }
     if !header("authorization").contains(&format!("Credential={ACCESS_KEY}/")) {
         return Ok(refusal(403, "InvalidAccessKeyId"));
     }
-    let path = parts.uri.path().trim_matches('/');
-    let query = Query(parts.uri.query().unwrap_or_default());
     Ok(match (&parts.method, query.get("uploadId")) {
         (&Method::GET, _) if query.get("list-type").is_some() => {
             contents.list(&format!("{path}/{}", query.get("prefix").unwrap_or_default()))
@@ -151,6 +182,27 @@ async fn answer(request: Request<Incoming>, contents: Arc<Mutex<Contents>>) -> i
         },
         _ => refusal(501, "NotImplemented"),
     })
+}
+
+/// It also stands in for the instance metadata service and for STS, which give out the key that it lets in.
+fn role(path: &str, query: &Query<'_>, metadata_token: &str) -> Option<Answer> {
+    const EXPIRATION: &str = "2100-01-01T00:00:00Z";
+    let text = match (path, metadata_token) {
+        ("latest/api/token", _) => "session".to_owned(),
+        ("latest/meta-data/iam/security-credentials", "session") => "backup".to_owned(),
+        ("latest/meta-data/iam/security-credentials/backup", "session") => {
+            serde_json::json!({"AccessKeyId": ACCESS_KEY, "SecretAccessKey": "s", "Token": "t", "Expiration": EXPIRATION})
+                .to_string()
+        }
+        ("", _) if query.get("WebIdentityToken").as_deref() == Some("identity") => format!(
+            "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+             <AccessKeyId>{ACCESS_KEY}</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
+             <Expiration>{EXPIRATION}</Expiration></Credentials></AssumeRoleWithWebIdentityResult>\
+             </AssumeRoleWithWebIdentityResponse>"
+        ),
+        _ => return None,
+    };
+    Some(document(200, text))
 }
 
 impl Contents {

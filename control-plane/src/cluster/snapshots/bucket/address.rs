@@ -63,7 +63,11 @@ impl fmt::Display for Address {
 
 /// A server that speaks S3: `https://minio.example:9000`, without a scheme by HTTPS.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Endpoint(Url);
+pub struct Endpoint {
+    url: Url,
+    /// Whether a bucket is a part of the host name, and not of the path.
+    is_virtual_hosted: bool,
+}
 
 /// A text that is no such server.
 #[derive(Debug, thiserror::Error)]
@@ -73,12 +77,22 @@ pub struct EndpointError(String);
 impl Endpoint {
     /// Whether what goes there can be read on the way.
     pub fn is_plain(&self) -> bool {
-        self.0.scheme() == "http"
+        self.url.scheme() == "http"
     }
 
     /// Whether it is on this machine.
     pub(super) fn is_loopback(&self) -> bool {
-        is_here(&self.0)
+        is_here(&self.url)
+    }
+
+    /// The same server, whose buckets are addressed as `BUCKET.HOST`. `None` if it has an IP address and no name.
+    pub fn virtual_hosted(self) -> Option<Endpoint> {
+        self.url.domain().is_some().then_some(Endpoint { is_virtual_hosted: true, ..self })
+    }
+
+    /// The URL of a bucket, if it has a host name of its own.
+    pub(super) fn host_of(&self, bucket: &str) -> Option<String> {
+        self.is_virtual_hosted.then(|| self.to_string().replacen("://", &format!("://{bucket}."), 1))
     }
 }
 
@@ -91,13 +105,15 @@ impl FromStr for Endpoint {
         // Credentials have a place of their own, and a path would become a part of each object's.
         let is_anonymous = |url: &Url| url.username().is_empty() && url.password().is_none();
         let is_server = |url: &Url| is_anonymous(url) && url.path() == "/" && url.query().is_none();
-        url.filter(is_server).map(Endpoint).ok_or_else(|| EndpointError(text.to_owned()))
+        url.filter(is_server)
+            .map(|url| Endpoint { url, is_virtual_hosted: false })
+            .ok_or_else(|| EndpointError(text.to_owned()))
     }
 }
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0.as_str().trim_end_matches('/'))
+        f.write_str(self.url.as_str().trim_end_matches('/'))
     }
 }
 

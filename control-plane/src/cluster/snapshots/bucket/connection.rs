@@ -22,6 +22,11 @@ pub(super) struct Connector(Client);
 
 impl Connector {
     pub(super) fn new(config: &BucketConfig) -> Result<Connector, SnapshotError> {
+        Connector::build(config, config.endpoint.as_ref().is_some_and(Endpoint::is_loopback))
+    }
+
+    /// With the store's trust. `is_direct`: a proxy of the environment is not used.
+    pub(super) fn build(config: &BucketConfig, is_direct: bool) -> Result<Connector, SnapshotError> {
         let failed = |source| SnapshotError::Tls { address: config.address.to_string(), source };
         let trust = match &config.ca_file {
             None => Trust::System,
@@ -30,8 +35,7 @@ impl Connector {
                 SnapshotError::File { operation: "read", path, source }
             })?),
         };
-        let is_here = config.endpoint.as_ref().is_some_and(Endpoint::is_loopback);
-        let builder = client(&trust, is_here).map_err(failed)?;
+        let builder = client(&trust, is_direct).map_err(failed)?;
         let builder = builder.redirect(Policy::none()).connect_timeout(CONNECT).read_timeout(PATIENCE);
         builder.build().map(Connector).map_err(|source| failed(source.into()))
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::TryStreamExt;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{Error, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt};
 use xebec_store::DiskFile;
 
@@ -53,32 +53,36 @@ pub struct BucketConfig {
 /// A connection to a store.
 pub struct Bucket {
     objects: AmazonS3,
+    /// The same, whose uploads carry checksums. A bucket with Object Lock takes no others.
+    checksummed: AmazonS3,
     address: Address,
 }
 
 impl Bucket {
     /// Reads credentials and certificates. Asks nobody yet.
     pub fn open(config: &BucketConfig) -> Result<Bucket, SnapshotError> {
-        let Credentials { id, secret, session } =
-            Credentials::read(config.credentials_file.as_deref(), &config.address)?;
-        let mut builder = AmazonS3Builder::new()
-            .with_bucket_name(&config.address.bucket)
-            .with_access_key_id(id)
-            .with_secret_access_key(secret)
-            // Not all servers can delete many at once.
-            .with_disable_bulk_delete(true)
-            .with_http_connector(Connector::new(config)?);
-        if let Some(session) = session {
-            builder = builder.with_token(session);
-        }
-        if let Some(endpoint) = &config.endpoint {
-            builder = builder.with_endpoint(endpoint.to_string());
-        }
+        let credentials = Credentials::read(config.credentials_file.as_deref(), &config.address)?;
+        let build = |builder: AmazonS3Builder| builder.build().map_err(refused("reach", &config.address));
+        let mut builder = AmazonS3Builder::new().with_bucket_name(&config.address.bucket);
         if let Some(region) = &config.region {
             builder = builder.with_region(region);
         }
-        let objects = builder.build().map_err(refused("reach", &config.address))?;
-        Ok(Bucket { objects, address: config.address.clone() })
+        // Credentials of a role come by a connection of their own, which may not use the store's proxy.
+        let source = builder.clone().with_http_connector(Connector::build(config, credentials.is_local())?);
+        let source = build(credentials.settings().fold(source, |source, (key, value)| source.with_config(key, value)))?;
+        builder = builder
+            .with_credentials(source.credentials().clone())
+            // Not all servers can delete many at once.
+            .with_disable_bulk_delete(true)
+            .with_http_connector(Connector::new(config)?);
+        if let Some(endpoint) = &config.endpoint {
+            builder = match endpoint.host_of(&config.address.bucket) {
+                Some(host) => builder.with_endpoint(host).with_virtual_hosted_style_request(true),
+                None => builder.with_endpoint(endpoint.to_string()),
+            };
+        }
+        let checksummed = build(builder.clone().with_checksum_algorithm(Checksum::SHA256))?;
+        Ok(Bucket { objects: build(builder)?, checksummed, address: config.address.clone() })
     }
 
     /// All snapshots below its address, of whichever cluster, the oldest first.
@@ -109,14 +113,14 @@ impl Bucket {
     /// Copies a snapshot there. It is there whole or not at all.
     pub(super) async fn upload(&self, kept: &SnapshotInfo, file: Arc<dyn DiskFile>) -> Result<(), SnapshotError> {
         let to = self.address_of(kept);
-        let mut upload = within(SHORT, "upload", &to, self.objects.put_multipart(&to.path)).await?;
-        let sent = within(LONG, "upload", &to, send(&mut *upload, file, kept.bytes)).await;
-        if sent.is_err()
-            && let Err(error) = within(SHORT, "abandon the upload of", &to, upload.abort()).await
-        {
-            tracing::debug!(error = &error as &dyn std::error::Error, "parts of an upload may be left in the store");
-        }
-        sent
+        let error = match upload(&self.checksummed, &to, file.clone(), kept.bytes).await {
+            Ok(()) => return Ok(()),
+            Err(error @ SnapshotError::TimedOut { seconds, .. }) if seconds == LONG.as_secs() => return Err(error),
+            Err(error) => error,
+        };
+        // Servers that lack checksums refuse them in many different ways.
+        tracing::info!(error = &error as &dyn std::error::Error, "an upload failed; trying it without checksums");
+        upload(&self.objects, &to, file, kept.bytes).await.map_err(|_| error)
     }
 
     fn address_of(&self, kept: &SnapshotInfo) -> Address {
@@ -155,6 +159,17 @@ impl StorageLocation for Bucket {
     }
 }
 
+async fn upload(objects: &AmazonS3, to: &Address, file: Arc<dyn DiskFile>, length: u64) -> Result<(), SnapshotError> {
+    let mut upload = within(SHORT, "upload", to, objects.put_multipart(&to.path)).await?;
+    let sent = within(LONG, "upload", to, send(&mut *upload, file, length)).await;
+    if sent.is_err()
+        && let Err(error) = within(SHORT, "abandon the upload of", to, upload.abort()).await
+    {
+        tracing::debug!(error = &error as &dyn std::error::Error, "parts of an upload may be left in the store");
+    }
+    sent
+}
+
 async fn send(upload: &mut dyn MultipartUpload, file: Arc<dyn DiskFile>, length: u64) -> Result<(), Error> {
     let mut sent = 0;
     while sent < length {
@@ -186,4 +201,39 @@ fn refused(operation: &'static str, address: &Address) -> impl Fn(Error) -> Snap
 
 fn of_disk(error: std::io::Error) -> Error {
     Error::Generic { store: "disk", source: error.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::signer::Signer;
+
+    use super::*;
+
+    /// Where requests for an object go. Signing a URL sends nothing.
+    async fn url_of_an_object(endpoint: Endpoint) -> String {
+        let mut credentials = tempfile::NamedTempFile::new().unwrap();
+        credentials.write_all(b"aws_access_key_id = key\naws_secret_access_key = secret\n").unwrap();
+        let mut authority = tempfile::NamedTempFile::new().unwrap();
+        let certified = rcgen::generate_simple_self_signed(vec!["s3.example".to_owned()]).unwrap();
+        authority.write_all(certified.cert.pem().as_bytes()).unwrap();
+        let config = BucketConfig {
+            address: "s3://backups/xebec".parse().unwrap(),
+            endpoint: Some(endpoint),
+            region: None,
+            ca_file: Some(authority.path().to_owned()),
+            credentials_file: Some(credentials.path().to_owned()),
+        };
+        let bucket = Bucket::open(&config).unwrap();
+        let mut url = bucket.objects.signed_url(reqwest::Method::GET, &config.address.path, SHORT).await.unwrap();
+        url.set_query(None);
+        url.into()
+    }
+
+    #[tokio::test]
+    async fn a_bucket_is_addressed_by_path_or_by_host_name() {
+        let endpoint: Endpoint = "s3.example:9000".parse().unwrap();
+        assert_eq!(url_of_an_object(endpoint.clone()).await, "https://s3.example:9000/backups/xebec");
+        assert_eq!(url_of_an_object(endpoint.virtual_hosted().unwrap()).await, "https://backups.s3.example:9000/xebec");
+        assert_eq!("127.0.0.1:9000".parse::<Endpoint>().unwrap().virtual_hosted(), None);
+    }
 }
