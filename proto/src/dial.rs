@@ -5,6 +5,7 @@
 //! known, the others are asked too when the first does not answer soon.
 
 mod addresses;
+mod identity;
 mod proxy;
 
 use std::io;
@@ -23,6 +24,7 @@ use tonic::transport::Channel;
 pub use crate::endpoint::Endpoint;
 use crate::session::GONE;
 pub use addresses::connect_any;
+pub use identity::CLUSTER_ID_HEADER;
 pub use proxy::{Proxy, ProxyError};
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -109,6 +111,8 @@ pub struct Route {
     pub server_name: Option<String>,
     /// Who else will do when the endpoint does not answer. Their certificates are good for the hosts that are dialled.
     pub others: Vec<Endpoint>,
+    /// If set, one of the `others` is used only after it has named this cluster.
+    pub cluster_id: Option<String>,
 }
 
 /// Connects now and returns when HTTP/2 stands.
@@ -251,14 +255,29 @@ impl Dialler {
         let others = self.route.others.iter().filter(|other| **other != self.endpoint);
         let to = |other: &Endpoint| {
             let route = Route { proxy: self.route.proxy.clone(), ..Route::default() };
-            Self { endpoint: other.clone(), route, ..self.clone() }
+            (Self { endpoint: other.clone(), route, ..self.clone() }, self.route.cluster_id.clone())
         };
-        let all = std::iter::once(self.clone()).chain(others.map(to)).collect();
-        let reached = addresses::first(all, HEAD_START, |dialler: Self| async move { dialler.reach().await }).await;
+        let all = std::iter::once((self.clone(), None)).chain(others.map(to)).collect();
+        let reach = |(dialler, cluster_id): (Self, Option<String>)| async move {
+            if let Some(cluster_id) = cluster_id {
+                dialler.verify_cluster(&cluster_id).await?;
+            }
+            dialler.reach().await
+        };
+        let reached = addresses::first(all, HEAD_START, reach).await;
         reached.map_err(|mut failures| {
             let own = failures.iter().position(|failure| *failure.endpoint() == self.endpoint);
             own.map_or_else(|| self.late(), |own| failures.swap_remove(own))
         })
+    }
+
+    /// Asks on a connection of its own, so that no request is sent to another cluster.
+    async fn verify_cluster(&self, cluster_id: &str) -> Result<(), DialError> {
+        let probe = Self::speaking(&[HTTP_1], &self.endpoint, self.tls.config().clone(), self.timeout);
+        let stream = Self { route: self.route.clone(), ..probe }.reach().await?;
+        let verified = tokio::time::timeout(self.timeout, identity::verify(stream, &self.endpoint, cluster_id)).await;
+        let refused = |source| DialError::Connect { endpoint: self.endpoint.clone(), source };
+        verified.map_err(|_| self.late())?.map_err(refused)
     }
 
     async fn reach(&self) -> Result<TlsStream<TcpStream>, DialError> {

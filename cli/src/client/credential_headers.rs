@@ -2,15 +2,13 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use tonic::metadata::{Ascii, AsciiMetadataKey, MetadataValue};
-use tonic::service::Interceptor;
-use tonic::{Request, Status};
+use http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::kubeconfig::Proof;
 
 /// `Authorization`, and the headers of impersonation.
 #[derive(Clone, Default)]
-pub(crate) struct CredentialHeaders(Vec<(AsciiMetadataKey, MetadataValue<Ascii>)>);
+pub(crate) struct CredentialHeaders(Vec<(HeaderName, HeaderValue)>);
 
 /// A token or name with a line break in it, say.
 #[derive(Debug, thiserror::Error)]
@@ -30,24 +28,17 @@ impl TryFrom<&Proof> for CredentialHeaders {
     }
 }
 
-fn header(name: &str, value: &str) -> Result<(AsciiMetadataKey, MetadataValue<Ascii>), NoHeader> {
+fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), NoHeader> {
     let parsed = name.parse().ok().zip(value.parse().ok());
     parsed.ok_or_else(|| NoHeader(name.to_owned()))
 }
 
 impl CredentialHeaders {
-    /// As HTTP has them.
-    pub(crate) fn headers(&self) -> impl Iterator<Item = (&str, &[u8])> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value.as_encoded_bytes()))
-    }
-}
-
-impl Interceptor for CredentialHeaders {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+    /// Adds them to a request's.
+    pub(crate) fn add_to(&self, headers: &mut HeaderMap) {
         for (name, value) in &self.0 {
-            request.metadata_mut().append(name.clone(), value.clone());
+            headers.append(name.clone(), value.clone());
         }
-        Ok(request)
     }
 }
 
@@ -55,23 +46,25 @@ impl Interceptor for CredentialHeaders {
 mod tests {
     use super::*;
 
+    fn sent(proof: &Proof) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        CredentialHeaders::try_from(proof).expect("good headers").add_to(&mut headers);
+        headers
+    }
+
     #[test]
     fn a_request_says_who_asks_and_as_whom() {
         let acting = ["shop", "till"].map(|group| ("impersonate-group".to_owned(), group.to_owned())).to_vec();
         let proof = Proof { token: Some("abc".to_owned()), acting, ..Proof::default() };
-        let mut credential_headers = CredentialHeaders::try_from(&proof).expect("good headers");
-        let request = credential_headers.call(Request::new(())).expect("it is never refused");
-        assert_eq!(request.metadata().get("authorization").expect("there"), "Bearer abc");
-        assert_eq!(request.metadata().get_all("impersonate-group").iter().count(), 2);
-        assert_eq!(credential_headers.headers().count(), 3);
+        let headers = sent(&proof);
+        assert_eq!(headers["authorization"], "Bearer abc");
+        assert_eq!((headers.get_all("impersonate-group").iter().count(), headers.len()), (2, 3));
     }
 
     #[test]
     fn a_password_goes_with_its_name() {
         let proof = Proof { login: Some(("jane".to_owned(), "s:cret".to_owned())), ..Proof::default() };
-        let credential_headers = CredentialHeaders::try_from(&proof).expect("good headers");
-        let headers: Vec<_> = credential_headers.headers().collect();
-        assert_eq!(headers, [("authorization", &b"Basic amFuZTpzOmNyZXQ="[..])]);
+        assert_eq!(sent(&proof)["authorization"], "Basic amFuZTpzOmNyZXQ=");
     }
 
     #[test]

@@ -7,13 +7,12 @@ use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full};
 use serde_json::Value;
 use tonic::body::Body;
-use tonic::service::interceptor::ResponseBody;
 use tower::ServiceExt;
 
 use super::Session;
 
 /// A good answer, whose body is on its way.
-pub(crate) struct Answer(ResponseBody<Body>);
+pub(crate) struct Answer(Body);
 
 impl Session {
     /// Asks for `path` (`/healthz`, `/api/v1/nodes?limit=5`). Whatever is refused is an error, as with any other request.
@@ -43,7 +42,7 @@ impl Session {
 }
 
 /// As gRPC would have told it.
-async fn refusal(answer: Response<ResponseBody<Body>>) -> Result<tonic::Status> {
+async fn refusal(answer: Response<Body>) -> Result<tonic::Status> {
     let code = answer.status();
     let body = answer.into_body().collect().await?.to_bytes();
     let status: Value = serde_json::from_slice(&body).unwrap_or_default();

@@ -42,9 +42,14 @@ impl From<Vec<Kind>> for Kinds {
 impl Kinds {
     /// Asks the cluster.
     pub(crate) async fn fetch(session: &Session) -> Result<Kinds> {
-        let answer = session.ask(KindsRequest {}, |mut client, message| async move { client.kinds(message).await });
-        let answer = answer.await?;
-        session.masters.learn(&answer.masters);
+        let answer = session.ask(KindsRequest {}, |mut client, message| async move {
+            client.kinds(message).await.map(|answer| {
+                let cluster_id = answer.metadata().get(xebec_proto::dial::CLUSTER_ID_HEADER).cloned();
+                answer.map(|kinds| (cluster_id, kinds))
+            })
+        });
+        let (cluster_id, answer) = answer.await?;
+        session.masters.learn(cluster_id.as_ref().and_then(|id| id.to_str().ok()), &answer.masters);
         Ok(Kinds::from(answer.kinds))
     }
 

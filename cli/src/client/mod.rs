@@ -2,8 +2,10 @@
 
 mod again;
 mod aggregated;
+mod authenticated;
 mod credential_headers;
 mod http;
+mod identity;
 mod kinds;
 mod link;
 mod masters;
@@ -13,6 +15,7 @@ mod traced;
 
 pub(crate) use again::is_lost;
 pub(crate) use aggregated::{AggregatedKind, look_further};
+pub(crate) use authenticated::CredentialedChannel;
 pub(crate) use http::Answer;
 pub(crate) use kinds::{Kinds, Selected, UnknownKind, api_version_of};
 pub(crate) use link::Link;
@@ -23,13 +26,9 @@ pub(crate) use traced::RequestTrace;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use credential_headers::CredentialHeaders;
 use masters::Masters;
 use notices::Notices;
 use serde_json::Value;
-use tonic::service::interceptor::InterceptedService;
-use traced::Traced;
-use xebec_proto::dial::dial_by;
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::objects_client::ObjectsClient;
 use xebec_proto::v1::{Kind, Target};
@@ -42,9 +41,6 @@ pub(crate) const CONNECT: Duration = Duration::from_secs(5);
 const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
 /// Objects a request, unless somebody wants it otherwise; a listing longer than this comes in several.
 const PAGE: u32 = 500;
-
-/// A channel on which every request says who asks.
-pub(crate) type CredentialedChannel = InterceptedService<Traced, CredentialHeaders>;
 
 /// A connection, a namespace, a deadline for each request.
 #[derive(Clone)]
@@ -65,18 +61,17 @@ impl Session {
     pub(crate) async fn open(connection: &Connection) -> Result<Session> {
         let link = Link::of(connection)?;
         let timeout = CONNECT.min(connection.request_timeout.0);
-        let channel = dial_by(&link.route, &link.endpoint, link.tls, timeout).await?;
-        let namespace = connection.namespace.clone().filter(|name| !name.is_empty()).or(link.namespace);
-        let channel = Traced::new(channel, link.verbosity);
+        let namespace = connection.namespace.clone().filter(|name| !name.is_empty()).or_else(|| link.namespace.clone());
+        let (server, masters) = (link.endpoint.url(), link.masters.clone());
         let session = Session {
-            channel: InterceptedService::new(channel, link.credential_headers),
-            server: link.endpoint.url(),
+            channel: CredentialedChannel::open(link, timeout).await?,
+            server,
             namespace: namespace.unwrap_or_else(|| "default".to_owned()),
             timeout: connection.request_timeout.0,
             stale: false,
             page: PAGE,
             writing: Writing::default(),
-            masters: link.masters,
+            masters,
             notices: Notices::default(),
         };
         if connection.given.match_server_version {

@@ -84,9 +84,10 @@ struct Credential {
     token: Option<String>,
     client_certificate_data: Option<String>,
     client_key_data: Option<String>,
+    expiration_timestamp: Option<String>,
 }
 
-/// Runs it, and takes what it says for the whole of this command.
+/// Runs it, and takes what it says.
 pub(super) fn ask(plugin: &Plugin, cluster: &Cluster) -> Result<Proof, PluginError> {
     let command = plugin.command.display().to_string();
     if !VERSIONS.contains(&plugin.api_version.as_str()) {
@@ -149,7 +150,8 @@ fn proof(said: Credential) -> Option<Proof> {
     let certificate = text(said.client_certificate_data).zip(text(said.client_key_data));
     let certificate = certificate.map(|(chain, key)| (chain.into_bytes(), key.into_bytes()));
     let token = text(said.token);
-    (token.is_some() || certificate.is_some()).then(|| Proof { certificate, token, ..Proof::default() })
+    let expires = said.expiration_timestamp.and_then(|time| time.parse().ok());
+    (token.is_some() || certificate.is_some()).then(|| Proof { certificate, token, expires, ..Proof::default() })
 }
 
 #[cfg(test)]

@@ -1,16 +1,21 @@
 //! Who we are to the cluster: what a kubeconfig's user proves itself with. What we do not understand is refused by its name, because
 //! who is taken for nobody in particular cannot tell why.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
 use xebec_proto::percent::encode;
 
 use super::model::{Cluster, Plugin, User};
 use super::{ChainAndKey, KubeconfigError, file, inline, plugin};
 use crate::{kuberc, text};
 
+/// A token file is read again after so long. Whatever rotates it does not say when the old token ends.
+const TOKEN_FILE_LIFE: SignedDuration = SignedDuration::from_secs(1);
+
 /// What goes with a connection and with each request on it.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default)]
 pub(crate) struct Proof {
     /// For TLS.
     pub(crate) certificate: Option<ChainAndKey>,
@@ -20,6 +25,32 @@ pub(crate) struct Proof {
     pub(crate) login: Option<(String, String)>,
     /// Who to act as, by the headers of impersonation.
     pub(crate) acting: Vec<(String, String)>,
+    /// When a new one is needed, if that is known.
+    pub(crate) expires: Option<Timestamp>,
+    /// Where a new one comes from, if it was read from a token file or given by a plugin.
+    pub(crate) source: Option<Arc<ProofSource>>,
+}
+
+/// The entries of the kubeconfig as they were when the command began: a change of context must not affect a running command.
+pub(crate) struct ProofSource {
+    name: String,
+    user: User,
+    cluster: Cluster,
+    preferences: Option<PathBuf>,
+}
+
+impl ProofSource {
+    /// Reads the file, or runs the plugin, again. Blocking.
+    pub(crate) fn renew(&self) -> Result<Proof, KubeconfigError> {
+        prove(&self.name, &self.user, &self.cluster, self.preferences.as_deref())
+    }
+}
+
+impl PartialEq for Proof {
+    fn eq(&self, other: &Proof) -> bool {
+        (&self.certificate, &self.token, &self.login, &self.acting)
+            == (&other.certificate, &other.token, &other.login, &other.acting)
+    }
 }
 
 /// A secret must not reach a log.
@@ -40,7 +71,15 @@ pub(super) fn prove(
     let refused = |problem| KubeconfigError::User { user: name.to_owned(), problem };
     let token = token(user)?;
     let login = login(user).filter(|_| token.is_none());
-    let own = Proof { certificate: certificate(name, user)?, token, login, acting: acting(user) };
+    let own = Proof { certificate: certificate(name, user)?, token, login, acting: acting(user), ..Proof::default() };
+    let (user_name, kuberc_file) = (name.to_owned(), preferences.map(Path::to_owned));
+    let source =
+        ProofSource { name: user_name, user: user.clone(), cluster: cluster.clone(), preferences: kuberc_file };
+    let source = Some(Arc::new(source));
+    // A pipe cannot be read twice.
+    if own.token.is_some() && user.token_file.as_deref().is_some_and(Path::is_file) {
+        return Ok(Proof { expires: Timestamp::now().checked_add(TOKEN_FILE_LIFE).ok(), source, ..own });
+    }
     if own.certificate.is_some() || own.token.is_some() || own.login.is_some() {
         return Ok(own);
     }
@@ -48,7 +87,7 @@ pub(super) fn prove(
         let failed = |source| KubeconfigError::Plugin { user: name.to_owned(), source };
         let command = kuberc::permitted(preferences, &plugin.command).map_err(|error| failed(error.into()))?;
         let plugin = Plugin { command, ..plugin.clone() };
-        return Ok(Proof { acting: own.acting, ..plugin::ask(&plugin, cluster).map_err(failed)? });
+        return Ok(Proof { acting: own.acting, source, ..plugin::ask(&plugin, cluster).map_err(failed)? });
     }
     match user.auth_provider {
         Some(_) => Err(refused("auth-provider is not understood; log in by exec, token or client-certificate")),

@@ -1,7 +1,7 @@
 //! The commands as they are typed, answered by a master in this process.
 
 use std::ffi::OsString;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -235,19 +235,25 @@ async fn the_shell_learns_names(cluster: &Cluster) {
     check("get pods", CompletionKind::Of("namespaces"), "", "kube-system").await;
 }
 
-/// The kubeconfig's master is one that was never there; the others are known from an earlier answer.
+/// The kubeconfig names a relay to the master, which then goes away; the others are known from an earlier answer.
 async fn another_master_answers_where_one_is_gone(cluster: &Cluster) {
     let folder = tempfile::tempdir().expect("a folder");
     let given = ConfigOverrides { cache_dir: Some(folder.path().to_owned()), ..ConfigOverrides::default() };
-    let connection = Connection { given, is_fixed: false, ..cluster.connection.clone() };
-    Kinds::fetch(&Session::open(&connection).await.expect("it answers")).await.expect("the kinds");
-    let gone = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|free| free.local_addr()).expect("a free port");
+    let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
+    let (relayed, master) = (listener.local_addr().expect("its address"), cluster.master.api_address());
+    let relay = tokio::spawn(async move {
+        let (mut client, _) = listener.accept().await?;
+        tokio::io::copy_bidirectional(&mut client, &mut tokio::net::TcpStream::connect(master).await?).await
+    });
     let text = std::fs::read_to_string(cluster.master.admin_kubeconfig()).expect("a kubeconfig");
     let server = cluster.session.server();
     assert!(text.contains(server), "{server} is in it");
     let kubeconfig = folder.path().join("config");
-    std::fs::write(&kubeconfig, text.replace(server, &format!("https://{gone}"))).expect("written");
-    let connection = Connection { kubeconfig: Some(kubeconfig), ..connection };
+    std::fs::write(&kubeconfig, text.replace(server, &format!("https://{relayed}"))).expect("written");
+    let connection = Connection { kubeconfig: Some(kubeconfig), given, is_fixed: false, ..cluster.connection.clone() };
+    Kinds::fetch(&Session::open(&connection).await.expect("it answers")).await.expect("the kinds");
+    relay.abort();
+    drop(relay.await);
     Kinds::fetch(&Session::open(&connection).await.expect("the other answers")).await.expect("the kinds");
     let alone = Connection { is_fixed: true, ..connection };
     assert!(Session::open(&alone).await.is_err(), "nobody else is asked");

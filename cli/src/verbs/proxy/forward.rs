@@ -30,8 +30,11 @@ pub(super) async fn send(
     let caller = hyper::upgrade::on(&mut request);
     let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
     *request.uri_mut() = format!("{path}{query}").parse::<Uri>().context("the path of a request")?;
-    introduce(link, request.headers_mut())?;
-    let stream = connect_http1(&link.route, &link.endpoint, link.tls.clone(), CONNECT).await?;
+    let (presented, headers) = (link.identity.current().await, request.headers_mut());
+    headers.insert(HOST, HeaderValue::from_str(&link.endpoint.to_string()).context("the server's name")?);
+    forget_claims(headers);
+    presented.headers.add_to(headers);
+    let stream = connect_http1(&link.route, &link.endpoint, presented.tls.clone(), CONNECT).await?;
     keep_alive(stream.get_ref().0, keepalive).context("keep the connection alive")?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // What breaks it is told by the answer.
@@ -40,6 +43,9 @@ pub(super) async fn send(
     let answer = sender.send_request(request).await;
     asked.tell(answer.as_ref());
     let mut answer = answer.context("ask the cluster")?;
+    if answer.status() == StatusCode::UNAUTHORIZED {
+        presented.refused();
+    }
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Ok(answer.map(Either::Left));
     }
@@ -59,19 +65,6 @@ fn keep_alive(stream: &TcpStream, often: Duration) -> nix::Result<()> {
 }
 
 /// We are who the kubeconfig says, whatever the caller claims.
-fn introduce(link: &Link, headers: &mut HeaderMap) -> Result<()> {
-    let host = HeaderValue::from_str(&link.endpoint.to_string()).context("the server's name")?;
-    headers.insert(HOST, host);
-    let own = link
-        .credential_headers
-        .headers()
-        .map(|(name, value)| Ok((HeaderName::from_bytes(name.as_bytes())?, HeaderValue::from_bytes(value)?)));
-    let own = own.collect::<Result<Vec<_>>>()?;
-    forget_claims(headers);
-    headers.extend(own);
-    Ok(())
-}
-
 fn forget_claims(headers: &mut HeaderMap) {
     let is_claim = |name: &&HeaderName| **name == AUTHORIZATION || name.as_str().starts_with("impersonate-");
     let claims: Vec<HeaderName> = headers.keys().filter(is_claim).cloned().collect();
