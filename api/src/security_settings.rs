@@ -28,12 +28,20 @@ pub enum Protection {
     ExternalIps,
     /// A pod sends only from its own addresses.
     PodSourceAddresses,
+    /// The store does not grow beyond its default quota.
+    StoreQuota,
 }
 
 impl Protection {
     /// Every protection.
-    pub const ALL: [Self; 5] =
-        [Self::IngressHosts, Self::IngressNodes, Self::IngressBackends, Self::ExternalIps, Self::PodSourceAddresses];
+    pub const ALL: [Self; 6] = [
+        Self::IngressHosts,
+        Self::IngressNodes,
+        Self::IngressBackends,
+        Self::ExternalIps,
+        Self::PodSourceAddresses,
+        Self::StoreQuota,
+    ];
 
     /// Its key in the ConfigMap's `data`.
     pub fn key(self) -> &'static str {
@@ -43,6 +51,7 @@ impl Protection {
             Self::IngressBackends => "ingress-backends",
             Self::ExternalIps => "external-ips",
             Self::PodSourceAddresses => "pod-source-addresses",
+            Self::StoreQuota => "store-quota",
         }
     }
 

@@ -41,6 +41,12 @@ pub enum StoreError {
     /// The disk of the leader is nearly full. Nothing was done.
     #[error("the leader's disk is nearly full: only reads and deletes are taken until there is space again")]
     NoSpace,
+    /// The state has reached the size that the operator allows. Nothing was done.
+    #[error("the store has reached its quota of {} MiB: delete objects, or raise --store-quota on all masters", quota >> 20)]
+    QuotaExceeded {
+        /// In bytes.
+        quota: u64,
+    },
     /// The command was applied and did nothing; but [`Rejection::AnswerNotKept`] says that it did before.
     #[error("refused")]
     Rejected(#[from] Rejection),

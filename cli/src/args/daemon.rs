@@ -76,6 +76,9 @@ pub(crate) struct ServerArguments {
     /// How long the others wait for it at least, five intervals or more; longer by themselves where it is often late [default: 500ms]
     #[arg(long, env = "XEBEC_ELECTION_TIMEOUT", value_name = "TIME")]
     pub(crate) election_timeout: Option<Millis>,
+    /// Size of the state at which new objects are refused, such as 4Gi, or `off`; the same for all masters [default: a quarter of the memory, at most 2Gi]
+    #[arg(long, env = "XEBEC_STORE_QUOTA", value_name = "SIZE")]
+    pub(crate) store_quota: Option<String>,
     /// Where requests are recorded, one JSON line each; `none`: nowhere [default: audit/audit.log in the data directory]
     #[arg(long, env = "XEBEC_AUDIT_LOG_PATH", value_name = "FILE")]
     pub(crate) audit_log_path: Option<PathBuf>,
@@ -109,7 +112,10 @@ pub(crate) struct ServerArguments {
     /// Its region [default: us-east-1]
     #[arg(long, env = "XEBEC_S3_REGION", value_name = "NAME")]
     pub(crate) s3_region: Option<String>,
-    /// File with aws_access_key_id and aws_secret_access_key, mode 0600 [default: the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY]
+    /// How its buckets are addressed: `path` for HOST/BUCKET, or `dns` for BUCKET.HOST (virtual-hosted style) [default: path]
+    #[arg(long, env = "XEBEC_S3_BUCKET_LOOKUP", value_name = "STYLE")]
+    pub(crate) s3_bucket_lookup: Option<String>,
+    /// File with aws_access_key_id and aws_secret_access_key, or with a role; mode 0600 [default: the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY]
     #[arg(long, env = "XEBEC_S3_CREDENTIALS_FILE", value_name = "FILE")]
     pub(crate) s3_credentials_file: Option<PathBuf>,
     /// Who has signed its certificate [default: whom the system trusts]

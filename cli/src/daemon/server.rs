@@ -75,6 +75,9 @@ fn config(settings: ServerArguments) -> Result<ServerConfig> {
         timing: timing(&settings)?,
         audit: audit(&settings),
         snapshots: snapshots::config(&settings)?,
+        store_quota: settings.store_quota.as_deref().map_or(Ok(defaults.store_quota), |text| {
+            settings::parse("store-quota", text, "a size of at least 1Mi, such as 4Gi, or `off`")
+        })?,
         name: settings.name.map_or_else(host::name, Ok)?,
         data_dir: settings.data_dir.unwrap_or_else(|| PathBuf::from(DATA_DIR)),
         advertise_address: advertise(settings.advertise_address, &cluster_cidr)?,

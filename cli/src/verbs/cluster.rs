@@ -90,7 +90,7 @@ fn overview(status: &ClusterStatusResponse) -> String {
     let failures = failures.map(|one| format!("ALARM:     snapshots fail on {}: {}", one.master, one.failure));
     let no_space = status.no_space.then(|| NO_SPACE.to_owned());
     let rotation = rotation(status.authority_stage()).map(|note| format!("NOTE:      {note}"));
-    for alarm in no_space.into_iter().chain(failures).chain(expiry(status)).chain(rotation) {
+    for alarm in no_space.into_iter().chain(quota(status)).chain(failures).chain(expiry(status)).chain(rotation) {
         head += &format!("\n{alarm}\n");
     }
     head += "\n";
@@ -112,6 +112,13 @@ fn manifests(status: &ClusterStatusResponse) -> String {
         }
     }
     if table.is_empty() { String::new() } else { format!("\n{}", table.drain(true)) }
+}
+
+/// A store that is near or over its quota.
+fn quota(status: &ClusterStatusResponse) -> Option<String> {
+    let usage = status.store_usage.as_ref().filter(|usage| !usage.warning.is_empty())?;
+    let level = if usage.enforced && usage.used_bytes >= usage.quota_bytes { "ALARM:  " } else { "WARNING:" };
+    Some(format!("{level}   {} ({} in use)", usage.warning, super::snapshot::size(usage.used_bytes)))
 }
 
 /// Which certificates people should look after.
@@ -167,6 +174,12 @@ fn document(status: &ClusterStatusResponse) -> Value {
         "appliedIndex": status.applied_index,
         "version": status.version,
         "noSpace": status.no_space,
+        "store": status.store_usage.as_ref().map(|usage| json!({
+            "usedBytes": usage.used_bytes,
+            "quotaBytes": usage.quota_bytes,
+            "enforced": usage.enforced,
+            "warning": usage.warning,
+        })),
         "endingCertificates": status.ending_certificates,
         "authorityStage": word(status.authority_stage()),
         "snapshots": status.snapshots.iter().map(snapshot_document).collect::<Vec<_>>(),
@@ -219,6 +232,18 @@ mod tests {
             matched_index,
             lag: 9u64.saturating_sub(matched_index),
         }
+    }
+
+    #[test]
+    fn a_full_store_is_an_alarm_and_a_nearly_full_one_a_warning() {
+        let shown = |used_bytes, warning: &str| {
+            let usage =
+                xebec_proto::v1::StoreUsage { used_bytes, quota_bytes: 10, enforced: true, warning: warning.into() };
+            overview(&ClusterStatusResponse { store_usage: Some(usage), ..ClusterStatusResponse::default() })
+        };
+        assert!(shown(9, "nearly full").contains("\nWARNING:   nearly full (9 B in use)\n"));
+        assert!(shown(10, "full").contains("\nALARM:     full (10 B in use)\n"));
+        assert!(!shown(1, "").contains("in use"));
     }
 
     #[test]

@@ -176,7 +176,14 @@ pub(super) fn size(bytes: u64) -> String {
 
 async fn restore(arguments: RestoreArguments) -> Result<()> {
     let source = source::open(&arguments.source).await?;
-    let begun = disaster::restore(&source.path, &options(arguments)?).await?;
+    let (begun, running) = disaster::restore_and_report(&source.path, &options(arguments)?).await?;
+    if !running.is_empty() {
+        print::note(&print::escape(&format!(
+            "Warning: the old cluster still runs on {}. This is an independent copy: neither sees the other's writes, and \
+             the nodes stay where they are. If it is to replace the old cluster, stop that cluster's masters first",
+            running.join(" and ")
+        )));
+    }
     print::out(&print::escape(&begun_text(&begun)))
 }
 

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use super::rig::{Masters, cells};
+use super::rig::{Masters, cells, until};
 
 /// From the operator's command to a write.
 const RECOVERY: Duration = Duration::from_secs(10);
@@ -123,4 +123,69 @@ fn a_lost_majority_is_recovered_from_one_master() {
     assert!(new["clusterId"] != old["clusterId"] && new["revision"].as_u64() > old["revision"].as_u64(), "{new}");
     let compared = masters.json("m2", &["cluster", "hash-check"]);
     assert_eq!(compared["equal"], true, "{compared}");
+}
+
+/// Restores a snapshot of m1 as the master `name`, whose API is at `api`, and starts it.
+fn start_copy(masters: &mut Masters, snapshot: &str, name: &str, api: &str) -> String {
+    let [data_dir, pki] = [masters.dir(name), masters.dir("m1").join("pki")].map(|path| path.display().to_string());
+    let place = ["--data-dir", &data_dir, "--pki", &pki, "--name", name, "--advertise-address", "127.0.0.1"];
+    let peers = free_address();
+    let ports = ["--listen", api, "--peer-listen", &peers];
+    let restored = masters.ask("m1", &[&["snapshot", "restore", snapshot], &place[..], &ports[..]].concat());
+    assert!(restored.is_good, "{}", restored.errors);
+    masters.again(name);
+    masters.wait_for_voters(name, 1);
+    restored.errors
+}
+
+#[test]
+fn a_command_never_falls_back_to_another_cluster_with_the_same_authority() {
+    let mut masters = Masters::none();
+    masters.start("m1", &["--cluster-init"]);
+    masters.wait_for_voters("m1", 1);
+    masters.write("m1", "shop");
+    let [snapshot, cache] = ["backup.snap", "cache"].map(|name| masters.path(name).display().to_string());
+    masters.run("m1", &["snapshot", "save", &snapshot]);
+    let warning = start_copy(&mut masters, &snapshot, "drill", &free_address());
+    assert!(warning.contains("the old cluster still runs on m1"), "{warning}");
+    masters.kill("drill");
+    masters.join("m2");
+    masters.wait_for_voters("m1", 2);
+    let delete = ["delete", "configmap", "shop", "--cache-dir", &cache];
+    let reused = masters.api_of("m2").replace("https://", "");
+    until("m2 is remembered", || {
+        masters.run("m1", &["get", "configmaps", "--cache-dir", &cache]);
+        let files = std::fs::read_dir(masters.path("cache/xebec")).map_err(|error| error.to_string())?;
+        let text: String = files.flatten().filter_map(|file| std::fs::read_to_string(file.path()).ok()).collect();
+        if text.contains(&reused) { Ok(()) } else { Err(text) }
+    });
+    assert!(!masters.ask("drill", &delete).is_good && masters.has("m1", "shop"), "the copy is stopped");
+
+    masters.kill("m1");
+    masters.run("m1", &["cluster", "status", "--cache-dir", &cache]);
+    masters.kill("m2");
+    start_copy(&mut masters, &snapshot, "other", &reused);
+    assert!(!masters.ask("m1", &delete).is_good && masters.has("other", "shop"), "a copy has a master's address");
+}
+
+#[test]
+fn an_empty_source_prunes_nothing() {
+    let mut masters = Masters::none();
+    masters.start("m1", &["--cluster-init"]);
+    masters.wait_for_voters("m1", 1);
+    let dir = masters.path("app");
+    std::fs::create_dir(&dir).expect("there is room");
+    for name in ["web", "db"] {
+        let text = format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, labels: {{app: shop}}}}}}");
+        std::fs::write(dir.join(format!("{name}.yaml")), text).expect("there is room");
+    }
+    masters.write("m1", "ready");
+    let apply = ["apply", "--prune", "-l", "app=shop", "-f", "app"];
+    masters.run("m1", &apply);
+    std::fs::write(dir.join("db.yaml"), "").expect("there is room");
+    let refused = masters.ask("m1", &apply);
+    assert!(!refused.is_good && refused.errors.contains("db.yaml") && masters.has("m1", "db"), "{}", refused.errors);
+    std::fs::remove_file(dir.join("db.yaml")).expect("it is there");
+    masters.run("m1", &apply);
+    assert!(!masters.has("m1", "db"));
 }

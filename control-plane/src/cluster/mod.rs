@@ -7,6 +7,7 @@ pub mod certificates;
 mod changes;
 mod export;
 pub mod peers;
+pub mod quota;
 pub mod recovery;
 mod rotation;
 mod secrets;

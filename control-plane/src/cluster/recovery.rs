@@ -36,9 +36,18 @@ impl ClusterService {
 
 /// The names of those that answer for this cluster, if they and one more are a majority of those that vote.
 pub fn majority_with_us(answers: &[ClusterStatusResponse], cluster_id: &str) -> Option<Vec<String>> {
+    majority(answers, cluster_id, 1)
+}
+
+/// The same if they are a majority by themselves.
+pub(crate) fn majority_without_us(answers: &[ClusterStatusResponse], cluster_id: &str) -> Option<Vec<String>> {
+    majority(answers, cluster_id, 0)
+}
+
+fn majority(answers: &[ClusterStatusResponse], cluster_id: &str, own_votes: usize) -> Option<Vec<String>> {
     let ours: Vec<_> = answers.iter().filter(|answer| answer.cluster_id == cluster_id).collect();
     let voters = ours.iter().map(|answer| voters(answer)).max()?;
-    let is_majority = (ours.len() + 1) * 2 > voters;
+    let is_majority = (ours.len() + own_votes) * 2 > voters;
     is_majority.then(|| ours.iter().map(|answer| answer.answered_by.clone()).collect())
 }
 
@@ -70,5 +79,7 @@ mod tests {
         assert_eq!(majority_with_us(&[answer("c", "m2", 5)], "c"), None, "two of five");
         assert_eq!(majority_with_us(&[answer("c", "m2", 4)], "c"), None, "half");
         assert_eq!(majority_with_us(&[answer("other", "m2", 3)], "c"), None, "another cluster");
+        assert_eq!(majority_without_us(&[answer("c", "m2", 3)], "c"), None, "one of three");
+        assert!(majority_without_us(&[answer("c", "m2", 3), answer("c", "m3", 3)], "c").is_some(), "two of three");
     }
 }

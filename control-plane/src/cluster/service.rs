@@ -71,6 +71,8 @@ pub struct ClusterService {
     pub recovery: Arc<Notify>,
     /// Takes and keeps snapshots.
     pub snapshots: Arc<Keeper>,
+    /// How full the store is.
+    pub quota: Arc<super::quota::StoreQuota>,
     /// What is wrong with manifests.
     pub manifests: Arc<dyn Fn() -> Vec<ManifestFault> + Send + Sync>,
     /// The keys of Secrets, and the authorities.
@@ -94,6 +96,7 @@ impl ClusterService {
             committed_members: status.committed_members.clone(),
             supersedes: self.supersedes.clone(),
             no_space: status.no_space,
+            store_usage: Some(self.quota.usage()),
             ending_certificates: 0,
             first_to_end: None,
             snapshots: vec![self.snapshots.status()],

@@ -37,6 +37,8 @@ pub struct NodeHubConfig {
     pub master_name: String,
     /// The cluster.
     pub cluster_id: String,
+    /// The clusters that it was restored or recovered from.
+    pub supersedes: Vec<String>,
     /// The pods' addresses.
     pub cluster_cidr: Cidrs,
     /// The services' addresses.

@@ -227,6 +227,7 @@ fn welcome(shared: &Shared, interval: HeartbeatInterval) -> Welcome {
     Welcome {
         master_name: config.master_name.clone(),
         cluster_id: config.cluster_id.clone(),
+        supersedes: config.supersedes.clone(),
         masters: shared.masters.borrow().clone(),
         cluster_cidr: config.cluster_cidr.text(Family::V4),
         service_cidr: config.service_cidr.text(Family::V4),

@@ -66,6 +66,7 @@ fn hub(fixture: &Fixture) -> (NodeHub, watch::Sender<Vec<String>>) {
     let config = NodeHubConfig {
         master_name: "m1".into(),
         cluster_id: "c".into(),
+        supersedes: Vec::new(),
         cluster_cidr: "10.42.0.0/16".parse().unwrap(),
         service_cidr: "10.43.0.0/16".parse().unwrap(),
         heartbeat_interval: HeartbeatInterval::from_millis(3_000),

@@ -149,7 +149,9 @@ pub(super) fn store_status(error: StoreError) -> Status {
         StoreError::TooLarge { .. } => {
             Status::new(Reason::RequestEntityTooLarge, format!("the object is too large: {error}"))
         }
-        StoreError::NoSpace => Status::new(Reason::InsufficientStorage, format!("nothing was written: {error}")),
+        StoreError::NoSpace | StoreError::QuotaExceeded { .. } => {
+            Status::new(Reason::InsufficientStorage, format!("nothing was written: {error}"))
+        }
         StoreError::Overloaded => Status::too_many_requests("the store is overloaded; try again", 1),
         StoreError::NotLeader { .. } | StoreError::NoQuorum | StoreError::Removed { .. } => {
             Status::service_unavailable(format!("the store cannot be reached: {error}"))

@@ -37,8 +37,9 @@ use super::reading::Readers;
 use super::request_handler::{FlowControl, Observers, RequestHandler};
 use super::secrets::SecretsKeeper;
 use super::snapshots;
+use super::store_quota::QuotaMonitor;
 use super::view::View;
-use super::{network_settings, networks};
+use super::{cluster_id, network_settings, networks};
 use crate::acme;
 use crate::admission::webhooks::{WebhookMetrics, WebhookParts, Webhooks};
 use crate::admission::{self, Admission, CertificateSigners, PodCertificates, TrustBundleSigners};
@@ -56,6 +57,7 @@ use crate::bootstrap::tokens::Tokens;
 use crate::cache::Cache;
 use crate::cluster::certificates::Certificates;
 use crate::cluster::peers::MasterClient;
+use crate::cluster::quota::StoreQuota;
 use crate::cluster::service::ClusterService;
 use crate::cluster::snapshots::Keeper;
 use crate::conversion::{ConversionMetrics, Conversions};
@@ -116,7 +118,9 @@ impl Assembly<'_> {
             environment,
             metrics: webhooks.clone(),
         });
-        let registry = self.registry(&rbac, &authorizer, &tokens, (hooks, conversions));
+        let quota =
+            Arc::new(StoreQuota::new(Arc::new(self.store.clone()), self.cache.clone(), self.config.store_quota));
+        let registry = self.registry(&rbac, &authorizer, &tokens, (hooks, conversions), &quota);
         let hub = self.hub(&registry);
         let nodes: Arc<dyn NodeStreams> = Arc::new(hub.clone());
         dialler.reach_nodes_by(&nodes);
@@ -140,6 +144,8 @@ impl Assembly<'_> {
         tasks.spawn(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let flow_control = self.flow_control(tasks, shutdown);
         let snapshots = snapshots::keeper(self.config, self.file, self.store, &registry, tasks, shutdown);
+        let quota_monitor = QuotaMonitor::new(quota.clone());
+        tasks.spawn(quota_monitor.clone().run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let audit = Auditor::start(&self.config.audit, &self.config.data_dir);
         let audit = audit.map_err(|source| ServerError::Audit { source })?;
         let requests = RequestMetrics::default();
@@ -148,23 +154,28 @@ impl Assembly<'_> {
             flow_control.fairness.register(registry);
             audit.register(registry);
             snapshots.register(registry);
+            quota_monitor.register(registry);
             webhooks.register(registry);
             converted.register(registry);
             certificates.register(registry);
         });
-        let state = RestState {
-            registry: registry.clone(),
-            streams: nodes,
-            nodes: reports(&hub),
-            dialler,
-            aggregator,
-            api_address: self.file.api_address().into(),
-        };
+        let state = self.rest_state(&registry, &hub, nodes, (dialler, aggregator));
         let rest = self.rest(state, &authorizer, watched).merge(metrics.router());
         let observers = Observers { metrics: requests, audit };
         let authenticator = self.authenticator(tokens, &authorizer);
-        let grpc = self.grpc(&authorizer, &registry, &hub, (certificates, snapshots));
+        let grpc = self.grpc(&authorizer, &registry, &hub, (certificates, snapshots, quota));
         Ok(RequestHandler::new(grpc, rest, flow_control, observers, authenticator))
+    }
+
+    fn rest_state(
+        &self,
+        registry: &Registry,
+        hub: &NodeHub,
+        streams: Arc<dyn NodeStreams>,
+        (dialler, aggregator): (Dialler, Aggregator),
+    ) -> RestState {
+        let api_address = self.file.api_address().into();
+        RestState { registry: registry.clone(), streams, nodes: reports(hub), dialler, aggregator, api_address }
     }
 
     fn authenticator(&self, tokens: Arc<BearerTokens>, authorizer: &Arc<dyn Authorizer>) -> Arc<Authenticator> {
@@ -197,6 +208,7 @@ impl Assembly<'_> {
         let config = NodeHubConfig {
             master_name: self.file.name.clone(),
             cluster_id: self.file.cluster_id.clone(),
+            supersedes: self.file.supersedes.clone(),
             cluster_cidr: self.file.pods(),
             service_cidr: self.file.services(),
             heartbeat_interval: self.config.node_heartbeat_interval,
@@ -256,6 +268,7 @@ impl Assembly<'_> {
         authorizer: &Arc<dyn Authorizer>,
         tokens: &Arc<BearerTokens>,
         (webhooks, conversions): (Webhooks, Arc<Conversions>),
+        quota: &Arc<StoreQuota>,
     ) -> Registry {
         let mut admission = admission::plugins(self.cache, self.config.unreachable_toleration);
         let own: [Arc<dyn Admission>; 6] = [
@@ -268,7 +281,7 @@ impl Assembly<'_> {
         ];
         admission.extend(own);
         Registry::new(RegistryParts {
-            store: Arc::new(self.store.clone()),
+            store: quota.clone(),
             cache: self.cache.clone(),
             authorizer: authorizer.clone(),
             admission,
@@ -338,7 +351,7 @@ impl Assembly<'_> {
         authorizer: &Arc<dyn Authorizer>,
         registry: &Registry,
         hub: &NodeHub,
-        (certificates, snapshots): (Arc<Certificates>, Arc<Keeper>),
+        (certificates, snapshots, quota): (Arc<Certificates>, Arc<Keeper>, Arc<StoreQuota>),
     ) -> Router {
         let (streams, masters) = (Arc::new(hub.clone()), self.masters.clone());
         let objects = ObjectsService { registry: registry.clone(), streams, masters };
@@ -360,15 +373,16 @@ impl Assembly<'_> {
             usage: Arc::new(move || usage.usage()),
             recovery: self.recovery.clone(),
             snapshots,
+            quota,
             manifests: Arc::new(move || manifests::faults(&cache)),
             pki: self.pki.clone(),
             beginning: Mutex::default(),
         };
-        Routes::new(BootstrapServer::new(bootstrap).max_decoding_message_size(MAX_JOIN_REQUEST))
+        let routes = Routes::new(BootstrapServer::new(bootstrap).max_decoding_message_size(MAX_JOIN_REQUEST))
             .add_service(ClusterServer::new(cluster))
             .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
-            .add_service(ObjectsServer::new(objects))
-            .into_axum_router()
+            .add_service(ObjectsServer::new(objects));
+        cluster_id::named(routes.into_axum_router(), &self.file.cluster_id)
     }
 
     /// Tells which APIs servers in the cluster serve, and keeps the APIServices of the masters' own.
@@ -397,7 +411,7 @@ impl Assembly<'_> {
         let (store, cache) = (self.store.clone(), self.cache.clone());
         let health = HealthPages::of(Health { store, cache, tasks, log: Arc::default() });
         let levels = Metrics::of_service_levels(authorizer.clone(), |registry| health.register(registry));
-        health.router().merge(levels.router()).merge(rest::router(state))
+        cluster_id::named(health.router(), &self.file.cluster_id).merge(levels.router()).merge(rest::router(state))
     }
 }
 

@@ -14,6 +14,7 @@ pub use xebec_store::Timing;
 
 use crate::audit::AuditConfig;
 use crate::cache::Limits;
+use crate::cluster::quota::QuotaSetting;
 use crate::cluster::snapshots::SnapshotConfig;
 
 /// The port of the Raft peers.
@@ -74,6 +75,8 @@ pub struct ServerConfig {
     pub audit: AuditConfig,
     /// When the state is saved, where to, and how much of that is kept.
     pub snapshots: SnapshotConfig,
+    /// How large the state may become.
+    pub store_quota: QuotaSetting,
 }
 
 impl Default for ServerConfig {
@@ -101,6 +104,7 @@ impl Default for ServerConfig {
             history: Limits::default(),
             audit: AuditConfig::default(),
             snapshots: SnapshotConfig::default(),
+            store_quota: QuotaSetting::default(),
         }
     }
 }

@@ -4,10 +4,15 @@
 //! tokens go on being good. The old cluster's id is remembered as superseded, so that its other masters, when they start,
 //! find out and join (`membership_check.rs`). `master.json` is written last; if a crash comes before that, the same command does it
 //! again.
+//!
+//! Neither command replaces a master while the others can go on as the old cluster. A snapshot that is restored at an address which that
+//! cluster does not use is an independent copy.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use xebec_proto::v1::ClusterStatusResponse;
 use xebec_store::{Member, Rebuild, SavedState};
 pub use xebec_store::{Summary, Usage};
 
@@ -17,7 +22,7 @@ use super::master_file::{Ipv6Cidrs, MasterFile, Phase};
 use super::{identity, membership_check, networks};
 use crate::cache::keys;
 use crate::cluster::peers::MasterClient;
-use crate::cluster::recovery::majority_with_us;
+use crate::cluster::recovery::{majority_with_us, majority_without_us};
 use crate::encryption::{self, KeyId};
 use crate::pki::{Pki, secrets_keys, tls};
 
@@ -89,8 +94,16 @@ pub(super) async fn recover_now(data_dir: &Path, file: MasterFile) -> Result<Rec
     begin(file, to, summary, data_dir)
 }
 
-/// Makes an exported state a cluster of one.
+/// Makes an exported state a cluster of one. Refused while this master's address belongs to a cluster whose majority runs.
 pub async fn restore(from: &Path, options: &RestoreOptions) -> Result<RecoveredCluster, ServerError> {
+    restore_and_report(from, options).await.map(|(restored, _)| restored)
+}
+
+/// The same, and the names of the old cluster's masters that go on running beside the copy.
+pub async fn restore_and_report(
+    from: &Path,
+    options: &RestoreOptions,
+) -> Result<(RecoveredCluster, Vec<String>), ServerError> {
     let data_dir = &options.data_dir;
     let saved = read(from)?;
     check_keys(&saved, options)?;
@@ -106,10 +119,37 @@ pub async fn restore(from: &Path, options: &RestoreOptions) -> Result<RecoveredC
         };
         Pki::take_over(data_dir, source, &identity::names(&config, &file), Timestamp::now())?;
     }
-    Pki::load(data_dir)?;
+    let answers = ask_old_masters(data_dir, &file, &saved).await?;
+    let (ours, unrelated): (Vec<_>, Vec<_>) = answers.into_iter().partition(|answer| lists(answer, &file));
+    if let Some(masters) = ours.iter().find_map(|answer| majority_without_us(&ours, &answer.cluster_id)) {
+        return Err(ServerError::StillRunning { masters });
+    }
     let to = rebuild(data_dir, &file);
     let summary = saved.restore(&to).await.map_err(|source| ServerError::Store { operation: "be restored", source })?;
-    begin(file, to, summary, data_dir)
+    Ok((begin(file, to, summary, data_dir)?, unrelated.into_iter().map(|answer| answer.answered_by).collect()))
+}
+
+/// Asks the masters that the snapshot or this data directory knows, and those that have joined them since.
+async fn ask_old_masters(
+    data_dir: &Path,
+    file: &MasterFile,
+    saved: &SavedState,
+) -> Result<Vec<ClusterStatusResponse>, ServerError> {
+    let (masters, own) = (MasterClient::new(tls::api_client(&Pki::load(data_dir)?)?), file.api_address());
+    // A damaged list must not prevent the restore that repairs this master.
+    let mut known = membership_check::known_others(data_dir, &own).unwrap_or_default();
+    known.extend(saved.summary(|_| String::new()).members.into_iter().map(|member| member.api_address));
+    let known: BTreeSet<String> = known.into_iter().filter(|address| *address != own).collect();
+    let mut answers = masters.ask_all(&known.iter().cloned().collect::<Vec<_>>()).await;
+    let newer = answers.iter().flat_map(membership_check::api_addresses);
+    let newer: BTreeSet<String> = newer.filter(|address| *address != own && !known.contains(address)).collect();
+    answers.extend(masters.ask_all(&newer.into_iter().collect::<Vec<_>>()).await);
+    Ok(answers)
+}
+
+/// Whether the master that answers has a member at this one's address.
+fn lists(answer: &ClusterStatusResponse, file: &MasterFile) -> bool {
+    membership_check::api_addresses(answer).contains(&file.api_address())
 }
 
 /// Refuses, before anything is changed, a state whose Secrets could not be read.

@@ -197,6 +197,16 @@ pub enum ServerError {
         /// The names of those that answer.
         masters: Vec<String>,
     },
+    /// A restored master would run beside the cluster that it is to replace.
+    #[error(
+        "the cluster still runs on {}, and would accept writes that the restore then discards: stop all masters first \
+         (systemctl stop xebec-server). To replace only this master, remove it and join it again instead",
+        masters.join(" and ")
+    )]
+    StillRunning {
+        /// The names of those that answer.
+        masters: Vec<String>,
+    },
     /// A file or directory could not be moved.
     #[error("cannot move {} aside", path.display())]
     Move {

@@ -1,8 +1,9 @@
 //! Whether this master still belongs to its cluster.
 //!
 //! The store finds out when its member was removed. A cluster that was recovered or restored elsewhere has left its old members
-//! behind, and the store knows nothing of it; so a master that hears no leader asks the other masters. What it finds ends it: a
-//! removed master stops; one that was left behind joins the new cluster with an empty disk and a new id.
+//! behind, and the store knows nothing of it; so a master that hears no leader asks the other masters, and a leader asks those that do
+//! not follow it: it must not go on acknowledging writes that will be discarded. What it finds ends it: a removed master stops; one that
+//! was left behind joins the new cluster with an empty disk and a new id.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use xebec_proto::ticks::every;
 use xebec_proto::v1::ClusterStatusResponse;
-use xebec_store::{Store, StoreStatus};
+use xebec_store::{MemberStatus, Store, StoreStatus};
 
 use super::error::ServerError;
 use crate::cluster::peers::MasterClient;
@@ -62,25 +63,30 @@ impl MembershipCheck {
 
     async fn found_out(&self, shutdown: CancellationToken) -> Option<MembershipLoss> {
         let mut ticks = every(INTERVAL);
-        let mut known = Vec::new();
+        let (mut known, mut leadership) = (Vec::new(), self.store.leadership());
         loop {
-            shutdown.run_until_cancelled(ticks.tick()).await?;
+            tokio::select! {
+                () = shutdown.cancelled() => return None,
+                _ = ticks.tick() => {}
+                // The successor of a leader that has left for a restored cluster must follow it at once.
+                Ok(()) = leadership.changed() => {}
+            }
             let status = self.store.status();
             if status.removed {
                 return Some(MembershipLoss::Removed);
             }
             self.remember(&status, &mut known);
-            if !status.is_led()
-                && let Some(loss) = self.ask(&status).await
-            {
+            if let Some(loss) = shutdown.run_until_cancelled(self.ask(&status)).await? {
                 return Some(loss);
             }
         }
     }
 
     async fn ask(&self, own: &StoreStatus) -> Option<MembershipLoss> {
-        let others = others(&addresses(own), &self.own_address);
-        let answers = self.masters.ask_all(&others).await;
+        let is_silent = |member: &&MemberStatus| !own.is_led() || member.reachable == Some(false);
+        let silent: Vec<String> =
+            own.members.iter().filter(is_silent).map(|one| one.member.api_address.clone()).collect();
+        let answers = self.masters.ask_all(&others(&silent, &self.own_address)).await;
         answers.iter().find_map(|answer| successor(answer, &own.cluster_id))
     }
 
@@ -123,14 +129,18 @@ fn addresses(status: &StoreStatus) -> Vec<String> {
     status.members.iter().map(|member| member.member.api_address.clone()).collect()
 }
 
+/// Of all members that a master knows.
+pub(super) fn api_addresses(answer: &ClusterStatusResponse) -> Vec<String> {
+    answer.members.iter().filter_map(|one| Some(one.member.as_ref()?.api_address.clone())).collect()
+}
+
 fn others(known: &[String], own: &str) -> Vec<String> {
     known.iter().filter(|address| *address != own).cloned().collect()
 }
 
 /// A cluster that has taken the place of ours, from a master that knows its members: one that is joining it itself does not yet.
 fn successor(answer: &ClusterStatusResponse, cluster_id: &str) -> Option<MembershipLoss> {
-    let members = answer.members.iter().filter_map(|one| one.member.as_ref());
-    let masters: Vec<String> = members.map(|member| member.api_address.clone()).collect();
+    let masters = api_addresses(answer);
     let takes_our_place = answer.cluster_id != cluster_id && answer.supersedes.iter().any(|old| old == cluster_id);
     (takes_our_place && !masters.is_empty()).then(|| MembershipLoss::LeftBehind {
         cluster_id: answer.cluster_id.clone(),

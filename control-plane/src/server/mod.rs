@@ -8,6 +8,7 @@ mod authorities;
 mod certificate_requests;
 mod certificate_signer;
 mod certificate_warnings;
+mod cluster_id;
 pub mod config;
 mod connection_limits;
 mod default_objects;
@@ -35,6 +36,7 @@ mod rebuild;
 pub mod request_handler;
 mod secrets;
 mod snapshots;
+mod store_quota;
 mod view;
 
 pub use config::{Join, ServerConfig, Timing};

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use serde_json::json;
 use sha2::{Digest, Sha256};
 use xebec_control_plane::server::{Master, MembershipLoss, ServerConfig, ServerError, disaster};
 use xebec_proto::v1::{
@@ -275,4 +276,105 @@ async fn metrics(master: &Master) {
     ] {
         assert!(text.contains(name), "{name} is missing:\n{text}");
     }
+}
+
+/// Three masters and a snapshot of them, with m1 stopped.
+async fn ready_to_restore(dirs: &[tempfile::TempDir; 3]) -> ([Master; 2], std::path::PathBuf) {
+    let [m1, m2, m3] = three(dirs).await;
+    write(&m1, "kept").await;
+    addresses_are_noted(dirs).await;
+    let file = dirs[0].path().join("state.snap");
+    export(&m1, &file).await;
+    m1.shutdown().await;
+    ([m2, m3], file)
+}
+
+fn in_place(data_dir: &Path) -> disaster::RestoreOptions {
+    disaster::RestoreOptions { data_dir: data_dir.to_owned(), pki: None, config: again(data_dir) }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_does_not_replace_a_master_of_a_running_cluster() {
+    let (dirs, spare) = (dirs(), tempfile::tempdir().unwrap());
+    let ([m2, m3], file) = ready_to_restore(&dirs).await;
+    write(&m2, "later").await;
+    let members = status(&m2).await.members.into_iter().filter_map(|one| one.member);
+    let m1_address = members.into_iter().find(|member| member.name == "m1").unwrap().api_address;
+    let new_machine = |listen| disaster::RestoreOptions {
+        data_dir: spare.path().to_owned(),
+        pki: Some(dirs[0].path().join("pki")),
+        config: ServerConfig { listen, peer_listen: free(), ..config(spare.path(), "m1") },
+    };
+    for options in [in_place(dirs[0].path()), new_machine(m1_address.parse().unwrap())] {
+        let refused = disaster::restore(&file, &options).await.err();
+        assert!(matches!(refused, Some(ServerError::StillRunning { .. })), "{refused:?}");
+        assert!(!options.data_dir.join("store.old").exists());
+    }
+    let (_, mut running) = disaster::restore_and_report(&file, &new_machine(free())).await.unwrap();
+    running.sort();
+    assert_eq!(running, ["m2", "m3"], "at another address it is a copy");
+    tokio::join!(m2.shutdown(), m3.shutdown());
+}
+
+/// The old masters were started too early, and have a leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_masters_that_have_a_leader_leave_for_the_restored_cluster() {
+    let dirs = dirs();
+    let ([m2, m3], file) = ready_to_restore(&dirs).await;
+    tokio::join!(m2.shutdown(), m3.shutdown());
+    let restored = disaster::restore(&file, &in_place(dirs[0].path())).await.unwrap();
+    let m2 = Master::start(again(dirs[1].path())).await.unwrap();
+    let m3 = Master::start(again(dirs[2].path())).await.unwrap();
+    write(&m2, "in-the-old-cluster").await;
+    let m1 = Master::start(again(dirs[0].path())).await.unwrap();
+    let leave = async |master: Master| {
+        let loss = tokio::time::timeout(TIMEOUT * 6, master.membership_lost()).await.expect("it finds out");
+        assert!(matches!(&loss, MembershipLoss::LeftBehind { cluster_id, .. } if *cluster_id == restored.cluster_id));
+        master.step_down(loss).await.unwrap();
+    };
+    tokio::join!(leave(m2), leave(m3));
+    let m2 = Master::start(again(dirs[1].path())).await.unwrap();
+    write(&m2, "together").await;
+    wait_for(&m1, "together").await;
+    tokio::join!(m1.shutdown(), m2.shutdown());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_store_quota_warns_then_refuses_growth_and_lets_deletes_through() {
+    let dir = tempfile::tempdir().unwrap();
+    let m1 =
+        Master::start(ServerConfig { store_quota: "2Mi".parse().unwrap(), ..first(dir.path(), "m1") }).await.unwrap();
+    let (admin, leaked) = (admin(&m1), "/api/v1/namespaces/leak/configmaps");
+    create_soon(&m1, "/api/v1/namespaces", json!({"metadata": {"name": "leak"}})).await;
+    create_soon(&m1, leaked, json!({"metadata": {"name": "held", "finalizers": ["example.org/held"]}})).await;
+    let has_event = async |reason: &str| {
+        let events = get(&m1, &admin, "/api/v1/namespaces/default/events").await.1;
+        events["items"].as_array()?.iter().any(|event| event["reason"] == reason).then_some(())
+    };
+    let leak = async || {
+        let object = json!({"metadata": {"generateName": "leak-"}, "data": {"text": "x".repeat(128 << 10)}});
+        rest(&m1, &admin, "POST", leaked, Some(object)).await
+    };
+    for (warning, reason) in [("80 %", "StoreQuotaNearlyFull"), ("has reached", "StoreQuotaExceeded")] {
+        while !status(&m1).await.store_usage.unwrap().warning.contains(warning) {
+            assert_eq!(leak().await.0, 201);
+        }
+        eventually(reason, async || has_event(reason).await).await;
+    }
+    let (code, refusal) = leak().await;
+    assert!(code == 507 && refusal.to_string().contains("--store-quota"), "{code} {refusal}");
+    let metrics = get(&m1, &admin, "/metrics").await.1;
+    assert!(metrics.as_str().unwrap().contains("xebec_store_quota_bytes 2097152"), "{metrics}");
+
+    let held = format!("{leaked}/held");
+    assert_eq!(rest(&m1, &admin, "DELETE", &held, None).await.0, 200);
+    let (merge, patch) =
+        ([("content-type", "application/merge-patch+json")], json!({"metadata": {"finalizers": null}}));
+    assert_eq!(exchange(&m1, &admin, "PATCH", &held, &merge, Some(patch)).await.0.status, 200);
+    assert_eq!(rest(&m1, &admin, "DELETE", "/api/v1/namespaces/leak", None).await.0, 200);
+    let is_gone = async || (get(&m1, &admin, "/api/v1/namespaces/leak").await.0 == 404).then_some(());
+    eventually("the namespace is deleted", is_gone).await;
+    write(&m1, "again").await;
+    assert_eq!(status(&m1).await.store_usage.unwrap().warning, "");
+    m1.shutdown().await;
 }
