@@ -36,6 +36,7 @@ mod removal;
 mod retried_tasks;
 pub mod sandbox;
 mod saved;
+mod shares;
 mod shutdown;
 mod static_pods;
 pub mod steps;

@@ -37,7 +37,7 @@ impl Containerd {
         labels: HashMap<String, String>,
         lease: &str,
     ) -> Result<(), RuntimeError> {
-        let _lock = self.locks.lock(&blob.digest).await;
+        let _lock = self.locks.lock(&lock_name(blob)).await;
         let request = leased(InfoRequest { digest: blob.digest.clone() }, lease);
         match call("find content", &blob.digest, CALL, self.content().info(request)).await {
             Err(error) if error.is_not_found() => {}
@@ -84,7 +84,9 @@ impl Containerd {
             Ok::<_, Status>(Response::new(()))
         };
         match call("write content", &blob.digest, patience(blob.size), answered).await {
-            Err(RuntimeError::Refused { source, .. }) if source.code() == Code::AlreadyExists => return Ok(()),
+            Err(RuntimeError::Refused { source, .. }) if source.code() == Code::AlreadyExists => {
+                return self.hold("content", &blob.digest, lease).await;
+            }
             other => other?,
         }
         feeding.await.unwrap_or_else(|error| Err(RuntimeError::Invalid(format!("cannot store content: {error}"))))
@@ -158,6 +160,14 @@ impl Upload {
             offset,
             ..WriteContentRequest::default()
         }
+    }
+}
+
+/// Any registry can claim the digest of a popular layer and then send it slowly. Only its own images wait for that.
+fn lock_name(blob: &Blob) -> String {
+    match &blob.location {
+        BlobLocation::Remote(source) => format!("{}@{}", source.0.registry(), blob.digest),
+        BlobLocation::Bytes(_) | BlobLocation::File(..) => blob.digest.clone(),
     }
 }
 

@@ -45,14 +45,34 @@ impl Fifo {
     pub async fn read(&mut self) -> io::Result<&[u8]> {
         self.buffer = Vec::new();
         loop {
-            self.receiver.readable().await?;
-            self.buffer.resize(CHUNK, 0);
-            match self.receiver.try_read(&mut self.buffer) {
-                Ok(count) => return Ok(&self.buffer[..count]),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.buffer = Vec::new(),
-                Err(error) => return Err(error),
+            self.readable().await?;
+            if let Some(bytes) = self.try_read()? {
+                self.buffer = bytes;
+                return Ok(&self.buffer);
             }
         }
+    }
+
+    /// Waits until there may be bytes.
+    pub(crate) async fn readable(&self) -> io::Result<()> {
+        // Waiting for readiness does not count against a task's budget, so the reader of a pipe that is never empty would never yield.
+        tokio::task::coop::consume_budget().await;
+        self.receiver.readable().await
+    }
+
+    /// `None` if there were no bytes after all.
+    pub(crate) fn try_read(&self) -> io::Result<Option<Vec<u8>>> {
+        let mut bytes = Vec::with_capacity(CHUNK);
+        match self.receiver.try_read_buf(&mut bytes) {
+            Ok(_) => Ok(Some(bytes)),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Once the process has ended: waits until there may be more bytes, or returns false if none come.
+    pub(crate) async fn has_rest(&self) -> io::Result<bool> {
+        Ok(tokio::time::timeout(STRAGGLERS, self.readable()).await.ok().transpose()?.is_some())
     }
 
     /// What is left once the process has ended; `None` when no more comes.

@@ -113,6 +113,11 @@ pub type Pieces = BoxStream<'static, Result<Vec<u8>, Box<dyn std::error::Error +
 pub trait BlobSource: Send + Sync {
     /// Fetches a blob. A connection that breaks is its own concern; an error is the end.
     fn fetch(&self, digest: &str, size: u64) -> Pieces;
+
+    /// The registry that the content comes from. Pulls wait for each other's download of a blob only within one registry.
+    fn registry(&self) -> &str {
+        ""
+    }
 }
 
 /// Where a blob that is not on this machine is fetched.

@@ -38,13 +38,16 @@ use xebec_proto::tls::{ClientIdentity, TlsError, provider};
 use crate::config::AgentConfig;
 use crate::link::AnonymousDialer;
 use crate::node::Node;
+use crate::shares::RecentConnections;
 use forwarder::Forwarder;
 pub(crate) use images::ImageServer;
 
 /// For a request and its whole answer.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Askers at a time.
-const ASKERS: usize = 32;
+const ASKERS: usize = 128;
+/// The most of these from one address. A further connection closes the oldest of that address.
+const ASKERS_PER_ADDRESS: usize = 16;
 /// After an accept error (no file descriptors, usually) trying again at once would only burn a core.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -105,10 +108,10 @@ impl KubeletPort {
 
     /// Answers for as long as it is polled.
     async fn answer(self, answers: Answers) {
-        let mut askers = Callers::at_most(ASKERS);
+        let (mut askers, mut recent) = (Callers::at_most(ASKERS), RecentConnections::default());
         loop {
-            let stream = match self.listener.accept().await {
-                Ok((stream, _)) => stream,
+            let (stream, caller) = match self.listener.accept().await {
+                Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept a connection");
                     tokio::time::sleep(PAUSE).await;
@@ -116,7 +119,15 @@ impl KubeletPort {
                 }
             };
             let (tls, answers) = (self.tls.clone(), answers.clone());
-            askers.take(|asked| converse(tls, answers, stream, asked)).await;
+            let closed = recent.admit(caller.ip(), ASKERS_PER_ADDRESS);
+            let open = closed.clone().drop_guard();
+            // A connection that had to close frees its place before the next one needs it.
+            tokio::task::yield_now().await;
+            let conversation = |asked| async move {
+                let _open = open;
+                closed.run_until_cancelled(converse(tls, answers, stream, asked)).await;
+            };
+            askers.take(conversation).await;
         }
     }
 }
@@ -256,6 +267,23 @@ mod tests {
         }
         let answer = tokio::time::timeout(PATIENCE / 2, ask(address, client, "")).await.expect("they make room");
         assert!(answer.starts_with("HTTP/1.1 401 Unauthorized\r\n"), "{answer}");
+        running.abort();
+    }
+
+    #[tokio::test]
+    async fn a_flood_of_connections_from_one_address_closes_none_of_another() {
+        let (port, client) = open().await;
+        let address = port.listener.local_addr().unwrap();
+        let running = answer(port, &client, Vec::new());
+        let (collector, mut flood) = (TcpStream::connect(address).await.unwrap(), Vec::new());
+        for _ in 0..ASKERS * 2 {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();
+            flood.push(socket.connect(address).await.unwrap());
+        }
+        assert_eq!(flood[ASKERS].read(&mut [0]).await.unwrap(), 0, "the flood closes its own");
+        let name = rustls::pki_types::ServerName::from(address.ip());
+        tokio_rustls::TlsConnector::from(client).connect(name, collector).await.expect("the collector is still there");
         running.abort();
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use k8s_openapi::api::core::v1::Pod;
@@ -12,6 +12,7 @@ use xebec_node_plan::logline::Stream;
 
 use super::var_log::VarLog;
 use crate::removal::remove_tree;
+use crate::shares::Turns;
 
 /// Names the log of one instance of a container.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,6 +75,9 @@ pub struct LogStore {
     /// Where collectors find them, if they may.
     shown: Option<VarLog>,
     sources: Mutex<BTreeMap<LogKey, Source>>,
+    pub(super) writers: Arc<Turns>,
+    /// Apart from the writers: finding the tail of a long log takes a while, and no container should wait for that.
+    pub(crate) readers: Turns,
 }
 
 impl LogStore {
@@ -85,7 +89,7 @@ impl LogStore {
                 |error: &io::Error| tracing::warn!(path = %path.display(), %error, "collectors find no logs here");
             opened.inspect_err(warn).ok()
         });
-        LogStore { root, shown, sources: Mutex::default() }
+        LogStore { root, shown, sources: Mutex::default(), writers: Arc::default(), readers: Turns::default() }
     }
 
     /// Shows collectors a log that was begun; `id` is the container's.

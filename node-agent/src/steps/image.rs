@@ -134,7 +134,7 @@ async fn pull(pod: &PodContext, image: &str, name: &ImageName, keyring: &Keyring
         let message = format!("Pulling image \"{image}\": {come} MB have come, the whole image has {all} MB");
         pod.node.normal(&pod.desired.pod, "Pulling", &message);
     };
-    let pulled = telling(images.pull(name, keyring), FIRST_WORD, tell).await;
+    let pulled = telling(images.pull_for(pod.namespace(), name, keyring), FIRST_WORD, tell).await;
     pulled.map_err(|error| chain(error.as_ref()))
 }
 

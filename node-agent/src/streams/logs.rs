@@ -39,12 +39,13 @@ pub(super) async fn serve(
     let mut feed = node.logs.feed(&key);
     let path = node.logs.path(&key);
     let options = options(wanted);
-    let Ok(Ok(mut reader)) = tokio::task::spawn_blocking(move || LogReader::open(&path, options)).await else {
+    let Ok(Ok(mut reader)) = node.logs.readers.wait(&key.pod).await.run(move || LogReader::open(&path, options)).await
+    else {
         return client.fail(&Status::internal("the log cannot be read")).await;
     };
     loop {
         let ended = feed.as_ref().is_none_or(|feed| feed.borrow().ended);
-        reader = match send_all(reader, client).await? {
+        reader = match send_all(node, &key, reader, client).await? {
             Some(reader) => reader,
             None => return client.fail(&Status::internal("the log cannot be read")).await,
         };
@@ -61,9 +62,14 @@ pub(super) async fn serve(
 }
 
 /// Sends what can be read now.
-async fn send_all(mut reader: LogReader, client: &Client) -> Result<Option<LogReader>, ClientGone> {
+async fn send_all(
+    node: &Node,
+    key: &LogKey,
+    mut reader: LogReader,
+    client: &Client,
+) -> Result<Option<LogReader>, ClientGone> {
     loop {
-        let read = tokio::task::spawn_blocking(move || (reader.read(), reader)).await;
+        let read = node.logs.readers.wait(&key.pod).await.run(move || (reader.read(), reader)).await;
         let Ok((Ok(batch), returned)) = read else { return Ok(None) };
         reader = returned;
         if batch.pieces.is_empty() {

@@ -11,7 +11,7 @@ mod port_forward;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use xebec_api::status::Status;
 use xebec_proto::causes::chain;
 use xebec_proto::v1::open_stream::Kind;
@@ -20,10 +20,13 @@ use xebec_proto::v1::{OpenStream, StreamFrame, stream_frame::Frame};
 use crate::link::{StreamConnection, StreamDialer};
 use crate::node::Node;
 use crate::pods::{PodView, Pods};
+use crate::shares::Shares;
 
 /// Streams open at the same time; more are refused, for each holds pipes and memory. Several for each pod of a full node, and fewer
 /// than the connection to a master may carry.
 const MOST: usize = 768;
+/// The most of these that lead into one pod. One namespace gets at most half of all.
+const MOST_PER_POD: usize = 256;
 /// A client that does not take a frame for so long is gone.
 const STUCK: Duration = Duration::from_secs(60);
 
@@ -32,7 +35,8 @@ const STUCK: Duration = Duration::from_secs(60);
 pub struct Streams {
     node: Arc<Node>,
     pods: Pods,
-    slots: Arc<Semaphore>,
+    by_namespace: Shares<String>,
+    by_pod: Shares<String>,
 }
 
 /// The client has gone.
@@ -63,7 +67,7 @@ impl Client {
 impl Streams {
     /// Streams into `pods`.
     pub fn new(node: Arc<Node>, pods: Pods) -> Streams {
-        Streams { node, pods, slots: Arc::new(Semaphore::new(MOST)) }
+        Streams { node, pods, by_namespace: Shares::new(MOST, MOST), by_pod: Shares::new(MOST, MOST_PER_POD) }
     }
 
     /// Serves one stream, on a task of its own.
@@ -80,10 +84,18 @@ impl Streams {
     /// Serves a stream on a connection.
     pub async fn serve_on(&self, open: OpenStream, connection: StreamConnection) {
         let client = Client(connection.output);
-        let served = match self.slots.try_acquire() {
-            Ok(_slot) => self.serve_kind(&open, &client, connection.input).await,
-            Err(_) => client.fail(&Status::too_many_requests("too many streams are open on this node", 1)).await,
-        };
+        let served =
+            match self.by_namespace.try_take(open.namespace.clone()).zip(self.by_pod.try_take(open.pod_uid.clone())) {
+                Some(_slots) => self.serve_kind(&open, &client, connection.input).await,
+                None => {
+                    client
+                        .fail(&Status::too_many_requests(
+                            "too many streams are open on this node for this pod or its namespace",
+                            1,
+                        ))
+                        .await
+                }
+            };
         if let Err(ClientGone) = served {
             tracing::debug!(pod = open.pod, "the client of a stream has gone");
         }

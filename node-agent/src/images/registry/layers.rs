@@ -22,6 +22,10 @@ const PIECE: usize = 256 << 10;
 pub(super) struct Layers(pub(super) Arc<Repository>);
 
 impl BlobSource for Layers {
+    fn registry(&self) -> &str {
+        &self.0.name.registry
+    }
+
     fn fetch(&self, digest: &str, size: u64) -> Pieces {
         let reading = LayerDownload {
             repository: self.0.clone(),

@@ -27,6 +27,7 @@ mod providers;
 mod pulls;
 mod repository;
 mod server;
+mod slots;
 
 #[cfg(test)]
 pub(crate) mod double;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use xebec_node_plan::image::{ImageName, OWN_REGISTRY, with_digest};
 use xebec_node_plan::registry::keyring::Keyring;
@@ -21,8 +21,12 @@ use super::neighbours::Neighbours;
 use super::providers::Providers;
 use super::repository::{Repository, ResolvedImage};
 use super::server::Server;
+use super::slots::PullSlots;
 use crate::containerd::{Image, Runtime, RuntimeError};
 use crate::images::{ArchivedImage, ImageArchive, OwnImage, Traffic};
+
+/// How long a pull waits behind those of other namespaces or registries.
+const SLOT_WAIT: Duration = Duration::from_secs(10);
 
 /// An image that is here now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,14 +83,14 @@ struct Puller {
     providers: Providers,
     own: OwnImage,
     patience: Patience,
-    slots: Semaphore,
+    slots: PullSlots,
     traffic: Arc<Traffic>,
     /// Rises with each image that was fetched.
     fetched: watch::Sender<u64>,
 }
 
 impl Pulls {
-    /// No pulls yet; no more than `parallel` will fetch content at a time.
+    /// No pulls yet; `parallel` will fetch content at a time, and more only if these block other namespaces or registries.
     pub fn new(
         runtime: Arc<dyn Runtime>,
         files: RegistryFiles,
@@ -94,7 +98,7 @@ impl Pulls {
         parallel: usize,
         patience: Patience,
     ) -> Pulls {
-        let slots = Semaphore::new(parallel.clamp(1, Semaphore::MAX_PERMITS));
+        let slots = PullSlots::new(parallel, SLOT_WAIT);
         let (providers, traffic, fetched) = (Providers::default(), Arc::default(), watch::Sender::new(0));
         let puller = Arc::new(Puller { runtime, files, providers, own, patience, slots, traffic, fetched });
         Pulls { puller, neighbours: Neighbours::default(), pulls: Arc::default() }
@@ -118,7 +122,12 @@ impl Pulls {
 
     /// Fetches an image, unless the newest is here. What it opened with the pod's credentials is noted with it.
     pub async fn pull(&self, name: &ImageName, pod: &Keyring) -> Outcome {
-        let shared_pull = self.shared_pull(name, pod);
+        self.pull_for("", name, pod).await
+    }
+
+    /// The same, counted against the share of a pod's namespace.
+    pub async fn pull_for(&self, namespace: &str, name: &ImageName, pod: &Keyring) -> Outcome {
+        let shared_pull = self.shared_pull(namespace, name, pod);
         let mut outcome = shared_pull.outcome.clone();
         let done = outcome.wait_for(Option::is_some).await.map(|done| done.clone());
         done.ok().flatten().unwrap_or_else(|| Err(Arc::new(PullError::CutShort)))
@@ -132,25 +141,25 @@ impl Pulls {
         Some((come.load(Ordering::Relaxed), all.load(Ordering::Relaxed))).filter(|(_, all)| *all > 0)
     }
 
-    fn shared_pull(&self, name: &ImageName, pod: &Keyring) -> Arc<SharedPull> {
+    fn shared_pull(&self, namespace: &str, name: &ImageName, pod: &Keyring) -> Arc<SharedPull> {
         let key = key(name, pod);
         let mut pulls = self.pulls.lock().expect("no holder of the pulls can panic");
         pulls.retain(|_, shared_pull| shared_pull.strong_count() > 0);
         if let Some(shared_pull) = pulls.get(&key).and_then(Weak::upgrade) {
             return shared_pull;
         }
-        let shared_pull = Arc::new(self.begin(name.clone(), pod.clone()));
+        let shared_pull = Arc::new(self.begin(namespace.to_owned(), name.clone(), pod.clone()));
         pulls.insert(key, Arc::downgrade(&shared_pull));
         shared_pull
     }
 
-    fn begin(&self, name: ImageName, pod: Keyring) -> SharedPull {
+    fn begin(&self, namespace: String, name: ImageName, pod: Keyring) -> SharedPull {
         let (sender, outcome) = watch::channel(None);
         let (stop, progress) = (CancellationToken::new(), Arc::<Progress>::default());
         let (puller, neighbours) = (self.puller.clone(), self.neighbours.clone());
         let (stopped, counted) = (stop.clone(), progress.clone());
         tokio::spawn(async move {
-            let pull = puller.pull(&name, &pod, &neighbours, counted);
+            let pull = puller.pull(&namespace, &name, &pod, &neighbours, counted);
             if let Some(outcome) = stopped.run_until_cancelled(pull).await {
                 sender.send_replace(Some(outcome.map_err(Arc::new)));
             }
@@ -163,6 +172,7 @@ impl Puller {
     /// Only who fetches content takes a slot: to be told that an image is the newest takes a moment.
     async fn pull(
         &self,
+        namespace: &str,
         name: &ImageName,
         pod: &Keyring,
         neighbours: &Neighbours,
@@ -183,7 +193,7 @@ impl Puller {
             return Ok(Pulled { size: image.size, took: began.elapsed(), with_waiting: began.elapsed() });
         }
         let neighbours = neighbours.having(&with_digest(&name.full(), &found.digest)).await;
-        let _slot = self.slots.acquire().await;
+        let _slot = self.slots.acquire(namespace, &name.registry).await;
         let started = Instant::now();
         let size = self.fetch(&repository, neighbours, &found).await?;
         self.fetched.send_modify(|fetched| *fetched += 1);

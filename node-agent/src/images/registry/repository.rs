@@ -34,7 +34,7 @@ const DIGEST: &str = "docker-content-digest";
 /// A repository on all servers that have it. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Repository {
-    name: ImageName,
+    pub(super) name: ImageName,
     servers: Arc<[Server]>,
     /// Nodes that have the image.
     neighbours: Arc<[Server]>,
