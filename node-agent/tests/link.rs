@@ -31,7 +31,7 @@ use xebec_proto::v1::{
     StreamFrame, SyncComplete, Welcome,
 };
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(30);
 type Frames<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// What a master heard.
@@ -49,8 +49,7 @@ enum MasterEvent {
 /// only, as if the certificate that the sessions began with were good no more.
 #[derive(Clone)]
 struct Service {
-    heartbeat_millis: u32,
-    masters: Vec<String>,
+    welcome: Welcome,
     heard: mpsc::UnboundedSender<MasterEvent>,
     silent: watch::Receiver<bool>,
     /// Has it ask for a stream.
@@ -87,14 +86,9 @@ impl Nodes for Service {
 
 impl Service {
     async fn talk(self, mut up: Streaming<NodeUp>, down: mpsc::Sender<Result<NodeDown, Status>>) {
-        let masters = self.masters.clone();
+        let masters = self.welcome.masters.clone();
         let say = async |message| down.send(Ok(NodeDown { message: Some(message) })).await.is_ok();
-        say(Down::Welcome(Welcome {
-            masters: masters.clone(),
-            heartbeat_millis: self.heartbeat_millis,
-            ..Default::default()
-        }))
-        .await;
+        say(Down::Welcome(self.welcome.clone())).await;
         let mut tick = tokio::time::interval(Duration::from_secs(1));
         loop {
             let message = tokio::select! {
@@ -161,18 +155,12 @@ struct Master {
 }
 
 impl Master {
-    fn start(listener: TcpListener, tls: TlsAcceptor, masters: Vec<String>, heartbeat_millis: u32) -> Master {
+    fn start(listener: TcpListener, tls: TlsAcceptor, welcome: Welcome) -> Master {
         let (sender, heard) = mpsc::unbounded_channel();
         let (silent, receiver) = watch::channel(false);
         let open = Arc::new(Notify::new());
-        let service = Service {
-            masters,
-            heartbeat_millis,
-            heard: sender,
-            silent: receiver,
-            open: open.clone(),
-            has_session: Arc::default(),
-        };
+        let service =
+            Service { welcome, heard: sender, silent: receiver, open: open.clone(), has_session: Arc::default() };
         Master { heard, silent, open, task: tokio::spawn(serve(listener, tls, service)) }
     }
 
@@ -265,8 +253,8 @@ async fn world_with_heartbeats(millis: u32) -> World {
     let listeners = [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
     let addresses: Vec<String> = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect();
     authority.save_membership(directory.path(), &addresses);
-    let [mut a, mut b] =
-        listeners.map(|listener| Master::start(listener, authority.acceptor(), addresses.clone(), millis));
+    let welcome = Welcome { masters: addresses, heartbeat_millis: millis, ..Welcome::default() };
+    let [mut a, mut b] = listeners.map(|listener| Master::start(listener, authority.acceptor(), welcome.clone()));
     let config =
         LinkConfig { node_name: "n1".into(), data_dir: directory.path().to_owned(), servers: Vec::new(), token: None };
     let membership = Membership::establish(&config).await.unwrap();
@@ -369,4 +357,67 @@ async fn a_node_without_invitation_is_told_what_to_do() {
         LinkConfig { node_name: "n1".into(), data_dir: directory.path().to_owned(), servers: Vec::new(), token: None };
     let error = Membership::establish(&config).await.err().unwrap();
     assert!(error.to_string().contains("--token"), "{error}");
+}
+
+/// A member of cluster `c`, whose masters all have the same CA. Each is given by its cluster's id and the ids that this supersedes.
+async fn member_with_masters(data_dir: &Path, lineages: &[&[&str]]) -> (Membership, Vec<Master>) {
+    let (authority, mut listeners) = (Authority::new(), Vec::new());
+    for _ in lineages {
+        listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
+    }
+    let addresses: Vec<String> = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect();
+    authority.save_membership(data_dir, &addresses);
+    std::fs::write(data_dir.join("pki/cluster-id"), "c\n").unwrap();
+    let start = |(listener, lineage): (TcpListener, &&[&str])| {
+        let (cluster_id, supersedes) =
+            (lineage[0].to_owned(), lineage[1..].iter().map(|id| (*id).to_owned()).collect());
+        let welcome = Welcome { cluster_id, supersedes, masters: addresses.clone(), ..Welcome::default() };
+        Master::start(listener, authority.acceptor(), welcome)
+    };
+    let masters = listeners.into_iter().zip(lineages).map(start).collect();
+    let config = LinkConfig { node_name: "n1".into(), data_dir: data_dir.to_owned(), servers: Vec::new(), token: None };
+    (Membership::establish(&config).await.unwrap(), masters)
+}
+
+#[tokio::test]
+async fn other_clusters_with_the_same_ca_give_no_work_and_a_successor_only_after_the_own_has_gone() {
+    let directory = tempfile::tempdir().unwrap();
+    let (membership, mut masters) = member_with_masters(directory.path(), &[&["c"], &["new", "c"], &["other"]]).await;
+    let _link = Link::start(membership, &Node::default());
+    masters[0].hears(|heard| matches!(heard, MasterEvent::Subscribe(_))).await;
+    for master in &mut masters[1..] {
+        for _ in 0..2 {
+            assert_eq!(master.hears(|_| true).await, MasterEvent::Hello, "the session ends after the welcome");
+        }
+    }
+    masters[0].task.abort();
+    masters[1].hears(|heard| matches!(heard, MasterEvent::Subscribe(_))).await;
+    assert_eq!(std::fs::read_to_string(directory.path().join("pki/cluster-id")).unwrap(), "new\n");
+    assert!(std::iter::from_fn(|| masters[2].heard.try_recv().ok()).all(|heard| heard == MasterEvent::Hello));
+}
+
+#[tokio::test]
+async fn heartbeats_go_on_while_the_agent_is_busy_and_stop_while_it_is_stalled() {
+    let directory = tempfile::tempdir().unwrap();
+    let (membership, mut masters) = member_with_masters(directory.path(), &[&["c"]]).await;
+    // Runs no task unless it is driven, like an agent whose threads are all blocked.
+    let agent = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let _link = {
+        let _inside = agent.enter();
+        Link::start(membership, &Node::default())
+    };
+    let (master, (end, ended)) = (&mut masters[0], tokio::sync::oneshot::channel::<()>());
+    let (resume, resumed) = std::sync::mpsc::channel::<()>();
+    std::thread::spawn(move || {
+        resumed.recv().ok();
+        agent.block_on(ended).ok();
+    });
+    for _ in 0..3 {
+        master.hears(|heard| *heard == MasterEvent::Heartbeat).await;
+    }
+    let silence = async { while tokio::time::timeout(Duration::from_secs(4), master.heard.recv()).await.is_ok() {} };
+    tokio::time::timeout(PATIENCE, silence).await.expect("a stalled agent falls silent");
+    drop(resume);
+    master.hears(|heard| *heard == MasterEvent::Heartbeat).await;
+    drop(end);
 }

@@ -4,6 +4,8 @@
 //! and kept; one of those that answer is subscribed to. Nodes spread over the masters by rendezvous hashing, and stay where
 //! they are while it works: a master that returns takes nothing away from the one that stood in for it.
 
+pub mod identity;
+
 use std::collections::BTreeMap;
 
 use xebec_api::fnv;

@@ -1,19 +1,22 @@
 //! Dials back to the master that asked for a stream, so that a node needs no open port.
+//!
+//! The streams of each namespace have a connection of their own. A stream whose client does not read fills the flow-control window of its
+//! connection, and must hold up neither heartbeats nor other tenants.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use rustls::ClientConfig;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OnceCell, mpsc, watch};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 use xebec_proto::dial::{DialError, dial_session};
 use xebec_proto::endpoint::Endpoint;
-use xebec_proto::v1::StreamFrame;
 use xebec_proto::v1::nodes_client::NodesClient;
+use xebec_proto::v1::{OpenStream, StreamFrame};
 
 /// Frames that wait in each direction; a full queue holds the sender up.
 const QUEUE: usize = 32;
@@ -43,9 +46,26 @@ pub(super) struct Master {
     pub(super) channel: Channel,
     /// What to dial with: the newest certificate.
     pub(super) tls: watch::Receiver<Arc<ClientConfig>>,
+    /// By namespace.
+    streams: Mutex<BTreeMap<String, Weak<SharedConnection>>>,
 }
 
+/// Dialled for the first stream, and closed after the last.
+type SharedConnection = OnceCell<Channel>;
+
 impl Master {
+    pub(super) fn new(endpoint: Endpoint, channel: Channel, tls: watch::Receiver<Arc<ClientConfig>>) -> Master {
+        Master { endpoint, channel, tls, streams: Mutex::default() }
+    }
+
+    fn connection_of(&self, namespace: &str) -> Arc<SharedConnection> {
+        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        streams.retain(|_, connection| connection.strong_count() > 0);
+        let connection = streams.get(namespace).and_then(Weak::upgrade).unwrap_or_default();
+        streams.insert(namespace.to_owned(), Arc::downgrade(&connection));
+        connection
+    }
+
     /// A connection of its own. If the certificate with which the session's began has been replaced more than once, the master takes
     /// nothing new on that (`Unauthenticated`).
     pub(super) async fn dial(&self) -> Result<Channel, DialError> {
@@ -82,6 +102,7 @@ impl Connected {
 pub struct StreamDialer {
     master: Arc<Master>,
     stream_id: String,
+    namespace: String,
 }
 
 /// An open stream. Dropping either half ends it.
@@ -94,23 +115,30 @@ pub struct StreamConnection {
 }
 
 impl StreamDialer {
-    pub(super) fn new(master: Arc<Master>, stream_id: String) -> StreamDialer {
-        StreamDialer { master, stream_id }
+    pub(super) fn new(master: Arc<Master>, open: &OpenStream) -> StreamDialer {
+        StreamDialer { master, stream_id: open.stream_id.clone(), namespace: open.namespace.clone() }
     }
 
-    /// Opens the stream on the connection of the session that asked for it, or on one of its own if the master takes nothing new on that.
+    /// Opens the stream on its namespace's connection, or on one of its own if the master takes nothing new on that.
     pub async fn dial(self) -> Result<StreamConnection, StreamDialError> {
-        let StreamDialer { master, stream_id } = self;
-        match open(master.channel.clone(), &stream_id).await {
+        let StreamDialer { master, stream_id, namespace } = self;
+        let shared = master.connection_of(&namespace);
+        let dialled = tokio::time::timeout(DIAL_TIMEOUT, shared.get_or_try_init(|| master.dial())).await;
+        let channel = dialled.map_err(|_| StreamDialError::Timeout(DIAL_TIMEOUT))??.clone();
+        match open(channel, &stream_id, Some(shared)).await {
             Err(StreamDialError::Refused(status)) if status.code() == Code::Unauthenticated => {
-                open(master.dial().await?, &stream_id).await
+                open(master.dial().await?, &stream_id, None).await
             }
             opened => opened,
         }
     }
 }
 
-async fn open(channel: Channel, stream_id: &str) -> Result<StreamConnection, StreamDialError> {
+async fn open(
+    channel: Channel,
+    stream_id: &str,
+    shared: Option<Arc<SharedConnection>>,
+) -> Result<StreamConnection, StreamDialError> {
     let (output, frames) = mpsc::channel(QUEUE);
     let hello = StreamFrame { stream_id: stream_id.to_owned(), frame: None };
     let outbound = tokio_stream::once(hello).chain(ReceiverStream::new(frames));
@@ -119,7 +147,7 @@ async fn open(channel: Channel, stream_id: &str) -> Result<StreamConnection, Str
         .await
         .map_err(|_| StreamDialError::Timeout(DIAL_TIMEOUT))?
         .map_err(|status| StreamDialError::Refused(Box::new(status)))?;
-    Ok(StreamConnection { output, input: spawn_reader(response.into_inner()) })
+    Ok(StreamConnection { output, input: spawn_reader(response.into_inner(), shared) })
 }
 
 /// Dropping the inbound half resets the whole stream, and with it what is still on its way out. So it is kept until the master
@@ -132,9 +160,13 @@ async fn linger(mut inbound: Streaming<StreamFrame>) {
 }
 
 /// Moves what the client sends into a bounded channel. It ends with the stream, or when the receiver is dropped.
-fn spawn_reader(mut inbound: Streaming<StreamFrame>) -> mpsc::Receiver<StreamFrame> {
+fn spawn_reader(
+    mut inbound: Streaming<StreamFrame>,
+    shared: Option<Arc<SharedConnection>>,
+) -> mpsc::Receiver<StreamFrame> {
     let (sender, input) = mpsc::channel(QUEUE);
     tokio::spawn(async move {
+        let _in_use = shared;
         loop {
             let frame = tokio::select! {
                 frame = inbound.message() => frame,

@@ -50,5 +50,5 @@ pub(super) async fn session(node: &'static str) -> Arc<Master> {
 pub(super) fn over(channel: Channel) -> Arc<Master> {
     let tls = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
     let tls = tls.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
-    Arc::new(Master { endpoint: "127.0.0.1:1".parse().unwrap(), channel, tls: watch::channel(Arc::new(tls)).1 })
+    Arc::new(Master::new("127.0.0.1:1".parse().unwrap(), channel, watch::channel(Arc::new(tls)).1))
 }

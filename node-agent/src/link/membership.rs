@@ -8,6 +8,7 @@ use ipnetwork::{Ipv4Network, Ipv6Network};
 use rustls::ClientConfig;
 use xebec_api::family::Family;
 use xebec_node_plan::link::backoff;
+use xebec_node_plan::link::identity::ClusterIdentity;
 use xebec_proto::endpoint::Endpoint;
 use xebec_proto::join::{Applicant, JoinError, Joined, Joiner};
 use xebec_proto::tls::{ClientIdentity, client_config};
@@ -58,6 +59,7 @@ pub struct Membership {
     pub(super) tls: Arc<ClientConfig>,
     pub(super) pki: Pki,
     pub(super) saved: SavedCluster,
+    pub(super) identity: ClusterIdentity,
     /// Where masters may be: as saved, and as configured.
     pub(super) masters: Vec<String>,
 }
@@ -77,7 +79,9 @@ impl Membership {
         masters.extend(servers.iter().map(Endpoint::to_string));
         masters.sort();
         masters.dedup();
-        Ok(Membership { cluster: read_cluster(&saved)?, tls, pki, saved, masters })
+        let confirmed = pki.load_cluster_id()?;
+        let identity = ClusterIdentity::new(confirmed.as_deref().unwrap_or(&saved.cluster_id), confirmed.is_some());
+        Ok(Membership { cluster: read_cluster(&saved)?, tls, pki, saved, identity, masters })
     }
 
     /// This node's name, which its certificate carries.

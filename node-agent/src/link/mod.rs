@@ -2,7 +2,8 @@
 //!
 //! The agent keeps a session with every master and heartbeats on all of them, so that each master knows by itself which
 //! nodes live. Work comes from the one master that the agent has subscribed to; when that session is lost, another takes
-//! over and sends everything anew. Nothing that happens here touches a running pod.
+//! over and sends everything anew. Nothing that happens here touches a running pod. The sessions run on a thread of their own
+//! (`isolation`), and only with masters of the node's own cluster (`xebec_node_plan::link::identity`).
 //!
 //! ```text
 //!             ┌────────────── supervisor ──────────────┐ decides by xebec_node_plan::link
@@ -18,7 +19,9 @@ mod dialer;
 #[cfg(test)]
 mod double;
 mod error;
+mod event_budget;
 mod finder;
+mod isolation;
 mod membership;
 mod objects;
 mod outbox;

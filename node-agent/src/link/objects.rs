@@ -17,6 +17,8 @@ use super::dialer::{Connected, Master};
 
 /// Waiting for a session takes no longer than this, nor does asking a master; then the next one is tried.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// For a write that no master has answered that fast. Longer than a master waits for admission webhooks.
+const SLOW_WRITE_TIMEOUT: Duration = Duration::from_secs(65);
 
 /// Why there is no answer, or no good one.
 #[derive(Debug, thiserror::Error)]
@@ -73,9 +75,16 @@ pub(super) struct ObjectClient(pub(super) watch::Receiver<Connected>);
 
 impl ObjectClient {
     pub(super) async fn call(&self, call: &Call) -> Result<Value, CallError> {
+        match (self.ask_each(call, PATIENCE).await, call) {
+            (Err(CallError::Silent), Call::Create(_)) => self.ask_each(call, SLOW_WRITE_TIMEOUT).await,
+            (answer, _) => answer,
+        }
+    }
+
+    async fn ask_each(&self, call: &Call, limit: Duration) -> Result<Value, CallError> {
         let mut refusal = CallError::NoMaster;
         for master in timeout(PATIENCE, Connected::wait(&self.0)).await.unwrap_or_default() {
-            match ask(&master, call).await {
+            match ask(&master, call, limit).await {
                 Err(error) if error.is_no_answer() => refusal = error,
                 decided => return decided,
             }
@@ -107,20 +116,20 @@ pub(super) fn target(kind: &Kind, namespace: &str) -> Target {
     }
 }
 
-async fn ask(master: &Master, call: &Call) -> Result<Value, CallError> {
-    match ask_over(master.channel.clone(), call).await {
+async fn ask(master: &Master, call: &Call, limit: Duration) -> Result<Value, CallError> {
+    match ask_over(master.channel.clone(), call, limit).await {
         Err(CallError::Refused(status)) if status.code() == tonic::Code::Unauthenticated => {
-            ask_over(master.dial().await?, call).await
+            ask_over(master.dial().await?, call, limit).await
         }
         answer => answer,
     }
 }
 
-async fn ask_over(channel: Channel, call: &Call) -> Result<Value, CallError> {
+async fn ask_over(channel: Channel, call: &Call, limit: Duration) -> Result<Value, CallError> {
     let mut client = ObjectsClient::new(channel);
     let answer = match call {
-        Call::Get(request) => timeout(PATIENCE, client.get(request.clone())).await,
-        Call::Create(request) => timeout(PATIENCE, client.create(request.clone())).await,
+        Call::Get(request) => timeout(limit, client.get(request.clone())).await,
+        Call::Create(request) => timeout(limit, client.create(request.clone())).await,
     };
     let object = answer.map_err(|_| CallError::Silent)?.map_err(|status| CallError::Refused(Box::new(status)))?;
     serde_json::from_slice(&object.into_inner().json).map_err(|_| CallError::Answer)

@@ -168,7 +168,7 @@ impl Outbox {
 
     pub(super) fn put_event(&mut self, event: NodeEvent) {
         if self.events.len() == MAX_EVENTS {
-            self.events.pop_front();
+            self.events.remove(oldest_of_noisiest(&self.events));
             self.dropped_events += 1;
         }
         self.events.push_back(event);
@@ -381,6 +381,15 @@ impl Outbox {
             cursor.network
         })
     }
+}
+
+/// The position of the oldest event of the namespace that has the most.
+fn oldest_of_noisiest(events: &VecDeque<NodeEvent>) -> usize {
+    let mut namespaces: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+    for (position, event) in events.iter().enumerate() {
+        namespaces.entry(&event.namespace).or_insert((0, position)).0 += 1;
+    }
+    namespaces.into_values().max().map_or(0, |(_, oldest)| oldest)
 }
 
 /// What is held, if it was put after what a session has sent. With this it is sent.

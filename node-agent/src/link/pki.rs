@@ -17,6 +17,8 @@ use super::LinkError;
 const IDENTITY: &str = "node.pem";
 const SERVING_CA: &str = "serving-ca.crt";
 const CLUSTER: &str = "cluster.json";
+/// The id of the node's cluster. Older agents do not write it, and never updated the one in `cluster.json`.
+const CLUSTER_ID: &str = "cluster-id";
 
 /// The cluster as it introduced itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +79,25 @@ impl Pki {
         created.map_err(|source| LinkError::Io { operation: "create", path: self.directory.clone(), source })?;
         self.save_identity(&joined.client)?;
         self.save_serving_ca(&joined.response.serving_ca)?;
+        self.save_cluster_id(&cluster.cluster_id)?;
         self.save_cluster(cluster)
+    }
+
+    pub(super) fn cluster_id_path(&self) -> PathBuf {
+        self.directory.join(CLUSTER_ID)
+    }
+
+    /// `None` if an older agent has joined, or if an operator has removed the file.
+    pub(super) fn load_cluster_id(&self) -> Result<Option<String>, LinkError> {
+        match self.read(CLUSTER_ID) {
+            Ok(id) => Ok(Some(String::from_utf8_lossy(&id).trim().to_owned()).filter(|id| !id.is_empty())),
+            Err(LinkError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn save_cluster_id(&self, id: &str) -> Result<(), LinkError> {
+        self.write(CLUSTER_ID, format!("{id}\n").as_bytes())
     }
 
     /// Saves by whom masters are known: one authority, or two while they are replaced.

@@ -115,7 +115,7 @@ impl Receiver {
     }
 
     async fn open_stream(&self, open: OpenStream) -> Result<(), Ended> {
-        let dialer = StreamDialer::new(self.master.clone(), open.stream_id.clone());
+        let dialer = StreamDialer::new(self.master.clone(), &open);
         self.work(Work::OpenStream(open, dialer)).await
     }
 

@@ -6,13 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustls::ClientConfig;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 use xebec_node_plan::addresses::RangesV6;
 use xebec_node_plan::link::Event;
+use xebec_node_plan::link::identity::{Greeting, Verdict};
 use xebec_proto::dial::{DialError, dial_session};
 use xebec_proto::endpoint::{Endpoint, EndpointError};
 use xebec_proto::session::HeartbeatInterval;
@@ -22,6 +23,7 @@ use xebec_proto::v1::nodes_client::NodesClient;
 use xebec_proto::v1::{Hello, NodeDown, NodeUp, TrustedAuthorities, Welcome};
 
 use super::dialer::{Connected, Master};
+use super::isolation::Watchdog;
 use super::receive::Receiver;
 use super::{NetworkUpdate, Uplink, Work, transmit};
 
@@ -50,6 +52,7 @@ pub(super) struct Context {
     pub(super) last_revision: Arc<AtomicU64>,
     pub(super) heard: Arc<LastHeard>,
     pub(super) connected: watch::Sender<Connected>,
+    pub(super) watchdog: Watchdog,
 }
 
 /// By when each master will have been heard again, if all is well.
@@ -75,7 +78,13 @@ impl LastHeard {
 pub(super) struct SessionEvent {
     pub(super) master: String,
     pub(super) session: u64,
-    pub(super) event: Event,
+    pub(super) news: News,
+}
+
+pub(super) enum News {
+    Event(Event),
+    /// The session takes nothing from the master before it has the verdict.
+    Greeted(Greeting, oneshot::Sender<Verdict>),
 }
 
 /// By which a session tells the supervisor.
@@ -88,9 +97,24 @@ pub(super) struct EventSender {
 
 impl EventSender {
     pub(super) async fn tell(&self, event: Event) {
+        self.send(News::Event(event)).await;
+    }
+
+    /// Fails unless the master belongs to this node's cluster.
+    async fn check_cluster(&self, welcome: &Welcome) -> Result<(), Ended> {
+        let greeting = Greeting { cluster_id: welcome.cluster_id.clone(), supersedes: welcome.supersedes.clone() };
+        let (reply, verdict) = oneshot::channel();
+        self.send(News::Greeted(greeting, reply)).await;
+        match verdict.await.map_err(|_| Ended::Ending)? {
+            Verdict::Accept | Verdict::Adopt => Ok(()),
+            Verdict::Defer | Verdict::Refuse => Err(Ended::OtherCluster(welcome.cluster_id.clone())),
+        }
+    }
+
+    async fn send(&self, news: News) {
         let (master, session) = (self.master.clone(), self.session);
         // Without a supervisor there is nobody to tell, and this task is about to be ended.
-        drop(self.told.send(SessionEvent { master, session, event }).await);
+        drop(self.told.send(SessionEvent { master, session, news }).await);
     }
 }
 
@@ -111,6 +135,10 @@ pub(super) enum Ended {
     Stuck,
     #[error("what the master said does not fit together")]
     OutOfStep,
+    #[error("the master belongs to another cluster, {0}")]
+    OtherCluster(String),
+    #[error("the agent is stalled")]
+    Stalled,
     #[error("the agent is ending")]
     Ending,
 }
@@ -124,6 +152,7 @@ impl From<Status> for Ended {
 /// Waits, connects, and keeps the session until it breaks; then says so.
 pub(super) async fn run(context: Context, events: EventSender, subscribed: watch::Receiver<bool>, after: Duration) {
     tokio::time::sleep(after).await;
+    context.watchdog.responsive().await;
     if let Err(ended) = keep(&context, &events, subscribed).await {
         let master = events.master.as_str();
         tracing::info!(master, error = &ended as &dyn std::error::Error, "no session with this master");
@@ -138,6 +167,7 @@ async fn keep(context: &Context, events: &EventSender, subscribed: watch::Receiv
     let (outbound, messages) = mpsc::channel(OUTBOUND);
     transmit::send(&outbound, Up::Hello(context.hello.clone())).await?;
     let (welcome, inbound) = open(channel.clone(), messages).await?;
+    events.check_cluster(&welcome).await?;
     tracing::info!(master = events.master, name = welcome.master_name, "session with this master");
     events.tell(Event::Connected(events.master.clone())).await;
     if let Some(ranges) = ranges_v6(&welcome) {
@@ -145,12 +175,13 @@ async fn keep(context: &Context, events: &EventSender, subscribed: watch::Receiv
     }
     let interval = HeartbeatInterval::from_millis(welcome.heartbeat_millis);
     events.tell(Event::Masters(welcome.masters)).await;
-    let master = Arc::new(Master { endpoint, channel, tls: context.tls.clone() });
+    let master = Arc::new(Master::new(endpoint, channel, context.tls.clone()));
     context.connected.send_modify(|masters| masters.put(&events.master, &master));
     let receiver = Receiver::new(context.clone(), events.clone(), master, subscribed.clone());
     tokio::select! {
         ended = receiver.run(inbound, interval) => ended,
         ended = transmit::run(context, outbound, subscribed, interval) => ended,
+        () = context.watchdog.stalled() => Err(Ended::Stalled),
     }
 }
 

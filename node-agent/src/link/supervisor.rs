@@ -10,16 +10,20 @@ use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use xebec_node_plan::link::{Action, Event, Masters};
+use tokio_util::sync::DropGuard;
+use xebec_node_plan::link::identity::{Greeting, Verdict};
+use xebec_node_plan::link::{Action, Event, Masters, Millis};
 use xebec_proto::v1::Hello;
 
 use super::anonymous::AnonymousDialer;
 use super::finder::MasterFinder;
+use super::isolation::{self, Watchdog};
 use super::membership::Membership;
 use super::objects::{ObjectClient, Objects};
+use super::pki::Pki;
 use super::renewal::Renewal;
-use super::session::{self, SessionEvent};
-use super::{Cluster, ImageFinder, NetworkUpdate, TokenIssuer, Uplink, Work};
+use super::session::{self, News, SessionEvent};
+use super::{Cluster, ImageFinder, LinkError, NetworkUpdate, TokenIssuer, Uplink, Work};
 
 /// Work that waits; the master waits with what follows.
 const WORK: usize = 64;
@@ -76,6 +80,7 @@ impl Link {
         let finder = Arc::new(MasterFinder::new(connected.subscribe()));
         let objects = Arc::new(ObjectClient(connected.subscribe()));
         let tokens = objects.clone();
+        let watchdog = Watchdog::default();
         let context = session::Context {
             tls: tls.clone(),
             renew,
@@ -87,10 +92,11 @@ impl Link {
             last_revision,
             heard,
             connected,
+            watchdog: watchdog.clone(),
         };
         let cluster = membership.cluster.clone();
-        let supervisor = tokio::spawn(Supervisor::new(membership, context, masters).run());
-        let guard = LinkGuard { tasks: [supervisor, renewal] };
+        let _sessions = isolation::spawn(Supervisor::new(membership, context, masters).run());
+        let guard = LinkGuard { tasks: [tokio::spawn(watchdog.feed()), renewal], _sessions };
         Link { cluster, uplink, work: works, network: networks, tokens, objects, anonymous, finder, tls, guard }
     }
 }
@@ -98,6 +104,7 @@ impl Link {
 /// Ends the sessions when it is dropped.
 pub struct LinkGuard {
     tasks: [JoinHandle<()>; 2],
+    _sessions: DropGuard,
 }
 
 impl Drop for LinkGuard {
@@ -130,6 +137,8 @@ struct Supervisor {
     hears: mpsc::Receiver<SessionEvent>,
     /// The masters, for others of this agent.
     masters: watch::Sender<Vec<String>>,
+    /// The other cluster that was last logged for each master, which is dialled again every few seconds.
+    logged: BTreeMap<String, String>,
 }
 
 impl Supervisor {
@@ -137,10 +146,22 @@ impl Supervisor {
         let plan = Masters::new(membership.node_name());
         let (told, hears) = mpsc::channel(TOLD);
         let (sessions, started) = (BTreeMap::new(), Instant::now());
-        Supervisor { membership, context, plan, sessions, last_id: 0, started, told, hears, masters }
+        Supervisor {
+            membership,
+            context,
+            plan,
+            sessions,
+            last_id: 0,
+            started,
+            told,
+            hears,
+            masters,
+            logged: BTreeMap::new(),
+        }
     }
 
     async fn run(mut self) {
+        tokio::spawn(self.context.watchdog.clone().count());
         let mut tick = tokio::time::interval(TICK);
         self.step(Event::Masters(self.membership.masters.clone())).await;
         loop {
@@ -152,19 +173,54 @@ impl Supervisor {
     }
 
     /// What a session said that is not there any more does not count.
-    async fn hear(&mut self, SessionEvent { master, session, event }: SessionEvent) {
+    async fn hear(&mut self, SessionEvent { master, session, news }: SessionEvent) {
         if self.sessions.get(&master).is_none_or(|running| running.id != session) {
             return;
         }
+        let event = match news {
+            News::Event(event) => event,
+            News::Greeted(greeting, reply) => {
+                // A session that has ended meanwhile is closed like any other.
+                reply.send(self.judge(&master, &greeting).await).ok();
+                return;
+            }
+        };
         if let Event::Masters(masters) = &event {
-            self.save_masters(masters);
+            self.save_masters(masters).await;
         }
         self.step(event).await;
     }
 
+    async fn judge(&mut self, master: &str, greeting: &Greeting) -> Verdict {
+        let (known, now): (Vec<String>, _) = (self.sessions.keys().cloned().collect(), self.now());
+        let verdict = self.membership.identity.greet(master, greeting, &known, now);
+        match verdict {
+            Verdict::Accept => {}
+            Verdict::Adopt => self.save_cluster_id().await,
+            Verdict::Defer | Verdict::Refuse => self.log_other_cluster(master, &greeting.cluster_id, verdict),
+        }
+        verdict
+    }
+
+    fn log_other_cluster(&mut self, master: &str, other: &str, verdict: Verdict) {
+        self.logged.retain(|master, _| self.sessions.contains_key(master));
+        if self.logged.insert(master.to_owned(), other.to_owned()).as_deref() == Some(other) {
+            return;
+        }
+        let (own, path) = (self.membership.identity.id(), self.membership.pki.cluster_id_path());
+        let remedy = match verdict {
+            Verdict::Defer => "this node follows it as soon as no master of its own cluster answers".to_owned(),
+            _ => format!("to move this node there, write the other id into {} and restart the agent", path.display()),
+        };
+        tracing::warn!(master, own, other, remedy, "a master belongs to another cluster; ignoring it");
+    }
+
+    fn now(&self) -> Millis {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
     async fn step(&mut self, event: Event) {
-        let now = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        for action in self.plan.step(event, now, rand::random::<f64>()) {
+        for action in self.plan.step(event, self.now(), rand::random::<f64>()) {
             tracing::debug!(?action, "link");
             match action {
                 Action::Dial { master, after } => self.dial(master, Duration::from_millis(after)).await,
@@ -186,6 +242,8 @@ impl Supervisor {
     /// Returns when the session hands on nothing any more.
     async fn close(&mut self, master: &str) {
         let Some(mut running) = self.sessions.remove(master) else { return };
+        let now = self.now();
+        self.membership.identity.closed(master, now);
         running.task.abort();
         // It has ended by itself, or by this; both are well.
         drop((&mut running.task).await);
@@ -199,15 +257,36 @@ impl Supervisor {
         }
     }
 
-    fn save_masters(&mut self, masters: &[String]) {
+    async fn save_masters(&mut self, masters: &[String]) {
         if masters.is_empty() || self.membership.saved.masters == masters {
             return;
         }
         self.membership.saved.masters = masters.to_vec();
         tracing::info!(?masters, "the masters have changed");
         self.masters.send_replace(masters.to_vec());
-        if let Err(error) = self.membership.pki.save_cluster(&self.membership.saved) {
-            tracing::warn!(error = &error as &dyn std::error::Error, "the masters' addresses were not saved");
+        let saved = self.membership.saved.clone();
+        self.save(move |pki| pki.save_cluster(&saved)).await;
+    }
+
+    async fn save_cluster_id(&mut self) {
+        let id = self.membership.identity.id().to_owned();
+        if id != self.membership.saved.cluster_id {
+            tracing::warn!(
+                old = self.membership.saved.cluster_id,
+                new = id,
+                "following a restored or recovered cluster"
+            );
+        }
+        self.membership.saved.cluster_id = id;
+        let saved = self.membership.saved.clone();
+        self.save(move |pki| pki.save_cluster_id(&saved.cluster_id).and_then(|()| pki.save_cluster(&saved))).await;
+    }
+
+    /// Off this thread: a slow disk must not delay heartbeats.
+    async fn save(&self, write: impl FnOnce(&Pki) -> Result<(), LinkError> + Send + 'static) {
+        let pki = self.membership.pki.clone();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || write(&pki)).await {
+            tracing::warn!(error = &error as &dyn std::error::Error, "cannot save the cluster's id and masters");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The handle by which the rest of the agent reports. It never waits: the newest report replaces the one before.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use k8s_openapi::api::core::v1::{ContainerImage, NodeCondition, ObjectReference, Pod, PodStatus};
@@ -14,6 +14,7 @@ use xebec_proto::v1::{
 };
 
 use super::WantedUsage;
+use super::event_budget::EventBudget;
 use super::outbox::{Outbox, Programmed};
 
 /// Reports of this node to the masters. Whatever a master has not confirmed by a later state is told again on the next
@@ -21,13 +22,19 @@ use super::outbox::{Outbox, Programmed};
 #[derive(Clone)]
 pub struct Uplink {
     outbox: Arc<Mutex<Outbox>>,
+    events: Arc<Mutex<EventBudget>>,
     changed: watch::Sender<()>,
     wanted_usage: watch::Sender<WantedUsage>,
 }
 
 impl Default for Uplink {
     fn default() -> Uplink {
-        Uplink { outbox: Arc::default(), changed: watch::Sender::new(()), wanted_usage: watch::Sender::default() }
+        Uplink {
+            outbox: Arc::default(),
+            events: Arc::default(),
+            changed: watch::Sender::new(()),
+            wanted_usage: watch::Sender::default(),
+        }
     }
 }
 
@@ -152,6 +159,10 @@ impl Uplink {
 
     /// Something worth telling people: `kind` is Normal or Warning.
     pub fn event(&self, about: &ObjectReference, kind: &str, reason: &str, message: &str) {
+        let uid = about.uid.as_deref().unwrap_or_default();
+        if !self.events.lock().unwrap_or_else(PoisonError::into_inner).admits(uid, Instant::now()) {
+            return;
+        }
         let event = v1::NodeEvent {
             namespace: about.namespace.clone().unwrap_or_default(),
             involved_object_json: json(about),

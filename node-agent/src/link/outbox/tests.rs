@@ -208,3 +208,12 @@ fn keys_are_told_when_there_are_any_and_when_they_went() {
     assert_eq!(["", "7=A", "7=A", ""].map(&mut told), expect);
     assert_eq!(outbox.heartbeat(&mut Cursor::default(), 1).wireguard_keys, Some(String::new()));
 }
+
+#[test]
+fn events_of_a_noisy_namespace_displace_only_its_own() {
+    let (mut outbox, of) =
+        (Outbox::default(), |namespace: &str| NodeEvent { namespace: namespace.into(), ..NodeEvent::default() });
+    outbox.put_event(of("quiet"));
+    (0..MAX_EVENTS * 2).for_each(|_| outbox.put_event(of("noisy")));
+    assert_eq!(outbox.events.front(), Some(&of("quiet")));
+}
