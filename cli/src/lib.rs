@@ -50,7 +50,7 @@ const MISTAKE: u8 = 2;
 
 /// Does what the command line says.
 pub fn main() -> ExitCode {
-    if let Some(code) = complete::answer() {
+    if let Some(code) = daemon::dns_standby::run_if_asked().or_else(complete::answer) {
         return code;
     }
     let words = match words() {

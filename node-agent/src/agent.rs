@@ -6,7 +6,7 @@
 //!                    health, usage, statuses, events ──▶ Uplink ──▶ Link
 //! ```
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,8 +20,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use xebec_api::family::Family;
-use xebec_node_plan::addresses::NodeV6;
-use xebec_node_plan::dns::{LISTEN, LISTEN_V6, Zone};
 use xebec_node_plan::eviction::pressure::Pressures;
 use xebec_node_plan::numbers::NOBODY;
 use xebec_node_plan::reclaim::StoredImage;
@@ -35,7 +33,7 @@ use crate::config::{AgentConfig, Layout};
 use crate::containerd::{Containerd, Runtime, RuntimeError, Settings, Supervisor, SupervisorError};
 use crate::csi::{Csi, CsiError};
 use crate::devices::{self, Registrar};
-use crate::dns::{NameServer, Resolvers};
+use crate::dns::standby::{self, Inherited};
 use crate::eviction::Evictor;
 use crate::facts::{
     Health, RuntimeHealth, UsageMeter, VolumeMeter, conditions, encryption_condition, network_condition, node_images,
@@ -62,6 +60,8 @@ const HEALTH: Duration = Duration::from_secs(1);
 const USAGE: u32 = 10;
 /// Between two looks at the images that the node has.
 const IMAGES: Duration = Duration::from_secs(30);
+/// Where agents of all versions answer the health checks of load balancers.
+const HEALTH_CHECK_PORT: u16 = 10256;
 
 /// The agent cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -167,8 +167,10 @@ impl Agent {
         let size = node_size(&config.data_dir);
         let link = Link::start(membership, &node_object(&config, size, &version, runtime.handlers(), port));
         let network = network_config(&config, &link);
+        // Before the health check port opens: the standby gives way to an agent that has not asked for its sockets.
+        let inherited = Inherited::take(&config.data_dir).await;
         let network = Network::start(network, link.network, link.uplink.clone()).await?;
-        let name_server = name_server(&config, &link.cluster, &network);
+        let name_server = name_server(&config, &link.cluster, &network, inherited);
         let csi = Csi::open(&config, Path::new(MOUNTS), link.uplink.clone())?;
         if let Err(error) = csi.prepare() {
             tracing::warn!(%error, "no storage driver can be used on this node");
@@ -189,8 +191,7 @@ impl Agent {
         let (stop, volumes, imported) = (CancellationToken::new(), VolumeMeter::default(), images.generation());
         let meter = UsageMeter::new(node.clone(), volumes.clone());
         let tasks = vec![
-            tokio::spawn(name_server.clone().run(SocketAddr::new(LISTEN.address, LISTEN.port), stop.clone())),
-            tokio::spawn(serve_names_v6(name_server, network.v6(), stop.clone())),
+            tokio::spawn(name_server.run(network.v6(), stop.clone())),
             tokio::spawn(images.run(stop.clone())),
             tokio::spawn(plugins::watch(node.clone())),
             tokio::spawn(acknowledge::run(node.clone(), pods.clone(), stop.clone())),
@@ -295,20 +296,18 @@ fn neighbours(
     }
 }
 
-fn name_server(config: &AgentConfig, cluster: &Cluster, network: &Network) -> Arc<NameServer> {
-    let domain = config.cluster_domain.to_ascii_lowercase();
+fn name_server(config: &AgentConfig, cluster: &Cluster, network: &Network, inherited: Inherited) -> standby::Owner {
     let [pods, services] = [cluster.cluster_cidr, cluster.service_cidr].map(|range| range.unwrap_or(NOBODY));
-    let zone = Zone { domain, pods, services };
-    let resolvers = Resolvers::of_node(config.resolv_conf.clone());
-    NameServer::new(zone, network.local_addresses(), network.names(), resolvers)
-}
-
-/// The cluster's name server may have an address of IPv6 too, and the node may get IPv6 at any time.
-async fn serve_names_v6(server: Arc<NameServer>, mut v6: watch::Receiver<Option<NodeV6>>, stop: CancellationToken) {
-    let has_begun = stop.run_until_cancelled(v6.wait_for(Option::is_some)).await.is_some_and(|begun| begun.is_ok());
-    if has_begun {
-        server.run(SocketAddr::new(LISTEN_V6.address, LISTEN_V6.port), stop).await;
-    }
+    let settings = standby::Settings {
+        data_dir: config.data_dir.clone(),
+        domain: config.cluster_domain.to_ascii_lowercase(),
+        pods,
+        services,
+        resolv_conf: config.resolv_conf.clone(),
+        agent_port: (Ipv4Addr::LOCALHOST, HEALTH_CHECK_PORT).into(),
+    };
+    let server = settings.name_server(network.local_addresses(), network.names());
+    standby::Owner { server, names: network.names(), settings, program: config.program.clone(), inherited }
 }
 
 /// The node, as events speak of it.

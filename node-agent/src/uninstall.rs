@@ -214,6 +214,7 @@ async fn remove_cgroups(root: &str) -> Result<(), UninstallError> {
 fn clear(data_dir: &Path) -> Result<(), UninstallError> {
     let layout = Layout::new(data_dir);
     remove_sockets(&layout.containerd()).map_err(cannot_remove(&layout.containerd()))?;
+    crate::dns::standby::clear(data_dir).map_err(cannot_remove(data_dir))?;
     hide_all(&layout.pods())?;
     csi::clear(data_dir)?;
     devices::clear(data_dir).map_err(cannot_remove(data_dir))?;

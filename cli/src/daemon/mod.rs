@@ -4,6 +4,7 @@ mod address_change;
 pub(crate) mod admin;
 pub(crate) mod agent;
 pub(crate) mod dev;
+pub(crate) mod dns_standby;
 pub(crate) mod host;
 pub(crate) mod ingress;
 mod kubelet_options;

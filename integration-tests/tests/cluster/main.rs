@@ -36,6 +36,7 @@ mod masters_restarted;
 mod minority;
 mod more_addresses;
 mod names;
+mod names_without_agent;
 mod nobody_notices;
 mod one_machine;
 mod ordinary_events;
@@ -122,6 +123,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "a_gateway_leads_to_the_shop_once_its_kind_is_defined", play: gateway_leads::play },
     Scenario { name: "a_killed_container_is_restarted", play: container_killed::play },
     Scenario { name: "a_killed_agent_finds_its_pods_again", play: agent_killed::play },
+    Scenario { name: "dns_lookups_succeed_while_an_agent_restarts_or_is_down", play: names_without_agent::play },
     Scenario { name: "no_write_is_lost_with_the_leader", play: leader_killed::play },
     Scenario { name: "a_client_goes_on_without_its_master", play: master_gone::play },
     Scenario { name: "a_minority_reads_and_promises_nothing", play: minority::play },

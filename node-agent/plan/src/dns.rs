@@ -7,6 +7,7 @@ mod answer;
 mod names;
 mod own;
 mod service;
+mod stale;
 
 pub use answer::{Answer, Authority, Data, Kind, Question, Zone};
 pub use names::Names;

@@ -95,6 +95,11 @@ pub fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
     Conf::parse(resolv_conf).servers.iter().filter_map(|server| server.parse().ok()).collect()
 }
 
+/// The search list of a `resolv.conf`.
+pub fn search_domains(resolv_conf: &str) -> Vec<String> {
+    Conf::parse(resolv_conf).searches
+}
+
 /// Whether a `resolv.conf` names servers at loopback only, as behind systemd-resolved. Pods have a loopback of their own.
 pub fn is_for_node_only(resolv_conf: &str) -> bool {
     let servers = name_servers(resolv_conf);

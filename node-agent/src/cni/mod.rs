@@ -53,6 +53,13 @@ impl CniConfig {
     }
 }
 
+/// The addresses that plugins have given to the pods of an agent that is down.
+pub(crate) fn saved_pod_addresses(data_dir: &Path) -> std::collections::BTreeSet<std::net::IpAddr> {
+    let Ok(connections) = Connections::load(data_dir) else { return Default::default() };
+    let connected = connections.uids().into_iter().filter_map(|uid| connections.connected(&uid));
+    connected.flat_map(|pod| pod.addresses.all().collect::<Vec<_>>()).collect()
+}
+
 /// Disconnects all pods of an agent that is no more. A plugin that is gone too keeps nobody.
 pub(crate) async fn disconnect_all(data_dir: &Path) {
     if !data_dir.join(SAVED).exists() {

@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio_util::task::TaskTracker;
 use xebec_proto::datagrams::{self, Inbox};
 
 /// Questions come in one datagram of 512 bytes, or a little more.
@@ -23,18 +24,23 @@ pub(super) enum Answering {
     Later(BoxFuture<'static, Option<Vec<u8>>>),
 }
 
-/// Answers until the socket fails, which does not block, or this is dropped. Each thread has an answerer of its own.
-pub(super) async fn serve<A>(socket: UdpSocket, answerer: impl Fn() -> A) -> io::Result<Infallible>
+/// Answers until the socket fails, which does not block, or this is dropped. Each thread has an answerer of its own. After
+/// that, `in_flight` is empty once all queries that were read have been answered.
+pub(super) async fn serve<A>(
+    socket: UdpSocket,
+    in_flight: &TaskTracker,
+    answerer: impl Fn() -> A,
+) -> io::Result<Infallible>
 where
     A: FnMut(IpAddr, &[u8]) -> Answering + Send + 'static,
 {
     let (socket, (end, _goes_on), (ended, mut first)) = (Arc::new(socket), io::pipe()?, mpsc::channel(1));
     for _ in 0..threads(available_parallelism().map_or(1, usize::from)) {
         let (socket, end, answer, ended) = (socket.clone(), end.try_clone()?, answerer(), Ended(ended.clone()));
-        let runtime = Handle::current();
+        let (runtime, running) = (Handle::current(), in_flight.token());
         thread::Builder::new().name("dns".to_owned()).spawn(move || {
             let _inside = runtime.enter();
-            if let Err(error) = answer_all(&socket, &end, answer) {
+            if let Err(error) = answer_all(&socket, &end, running.task_tracker(), answer) {
                 ended.tell(error);
             }
         })?;
@@ -61,6 +67,7 @@ impl Drop for Ended {
 fn answer_all(
     socket: &Arc<UdpSocket>,
     end: &PipeReader,
+    in_flight: &TaskTracker,
     mut answer: impl FnMut(IpAddr, &[u8]) -> Answering,
 ) -> io::Result<()> {
     let (mut inbox, mut ready) = (Inbox::new(LARGEST_REQUEST), Vec::new());
@@ -73,7 +80,7 @@ fn answer_all(
         for (client, request) in inbox.iter() {
             match answer(client.ip(), request) {
                 Answering::Now(reply) => ready.extend(reply.map(|reply| (client, reply))),
-                Answering::Later(reply) => drop(tokio::spawn(send_later(socket.clone(), client, reply))),
+                Answering::Later(reply) => drop(in_flight.spawn(send_later(socket.clone(), client, reply))),
             }
         }
         send(socket, &ready);
@@ -137,7 +144,9 @@ mod tests {
             b"slow" => Answering::Later(Box::pin(late(opened.clone()))),
             other => Answering::Now(Some(other.to_vec())),
         };
-        let serving = tokio::spawn(serve(socket.into_std().unwrap(), move || answer.clone()));
+        let serving = tokio::spawn(async move {
+            serve(socket.into_std().unwrap(), &TaskTracker::new(), move || answer.clone()).await
+        });
         let (client, mut reply) = (tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap(), [0; 4]);
         for request in [b"slow", b"fast"] {
             client.send_to(request, address).await.unwrap();

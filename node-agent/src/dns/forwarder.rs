@@ -3,13 +3,13 @@
 //! Requests and replies are handed on as they are, whatever is in them.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use xebec_node_plan::dns::Upstream;
@@ -19,9 +19,12 @@ use super::cache::Cache;
 use super::exchange::ask;
 use super::{Resolvers, Transport};
 use crate::network::KnownNames;
+use crate::shares::Shares;
 
 /// Each has a socket, and a task of its own. Pods that ask more at a time are told at once that it is too much.
 const UNDER_WAY: usize = 1024;
+/// The most of these that one pod may have.
+pub(super) const UNDER_WAY_PER_CLIENT: usize = 256;
 /// Resolvers of pods wait for 5 s, and are told of a failure rather than of nothing.
 const DEADLINE: Duration = Duration::from_millis(4500);
 /// A server that is silent for so long is asked no longer alone.
@@ -34,7 +37,7 @@ pub(super) struct Forwarder {
     resolvers: Resolvers,
     names: KnownNames,
     cache: Mutex<Cache>,
-    under_way: Semaphore,
+    under_way: Shares<IpAddr>,
     /// Which server answered last: it is asked first.
     first: AtomicUsize,
     /// For servers that are asked by TLS. It is made for the first question, since few nodes have such servers.
@@ -43,12 +46,19 @@ pub(super) struct Forwarder {
 
 impl Forwarder {
     pub(super) fn new(resolvers: Resolvers, names: KnownNames) -> Forwarder {
-        let (cache, under_way, first) = (Mutex::default(), Semaphore::new(UNDER_WAY), AtomicUsize::new(0));
+        let (cache, under_way, first) =
+            (Mutex::default(), Shares::new(UNDER_WAY, UNDER_WAY_PER_CLIENT), AtomicUsize::new(0));
         Forwarder { resolvers, names, cache, under_way, first, tls: LazyLock::new(tls) }
     }
 
     /// The reply of these servers, or, where there are none, of the node's resolvers. Nothing where nobody gives one in time.
-    pub(super) async fn ask(&self, request: &[u8], transport: Transport, servers: &[Upstream]) -> Option<Vec<u8>> {
+    pub(super) async fn ask(
+        &self,
+        client: IpAddr,
+        request: &[u8],
+        transport: Transport,
+        servers: &[Upstream],
+    ) -> Option<Vec<u8>> {
         if transport == Transport::Udp {
             let known = self.cache().get(request, Instant::now());
             self.names.metrics().looked_up(known.as_deref());
@@ -56,8 +66,10 @@ impl Forwarder {
                 return known;
             }
         }
-        let permit = self.under_way.try_acquire();
-        let _permit = permit.inspect_err(|_| self.names.metrics().rejected()).ok()?;
+        let Some(_slot) = self.under_way.try_take(client) else {
+            self.names.metrics().rejected();
+            return None;
+        };
         let reply = timeout(DEADLINE, self.ask_servers(request, transport, self.in_order(servers))).await.ok()??;
         if transport == Transport::Udp {
             self.cache().put(request, &reply, Instant::now());
@@ -106,6 +118,10 @@ impl Forwarder {
             servers.rotate_left(first);
         }
         servers
+    }
+
+    pub(super) fn search_domains(&self) -> Arc<[String]> {
+        self.resolvers.search_domains()
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {

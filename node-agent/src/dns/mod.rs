@@ -6,6 +6,7 @@
 //! ```
 //!
 //! What the masters have told is in memory, so names are answered while no master can be reached. Nobody outside the node is answered.
+//! While the agent is down, its `standby` process runs the same server.
 
 mod cache;
 mod datagrams;
@@ -16,12 +17,14 @@ mod metrics;
 mod replies;
 mod resolvers;
 mod server;
+pub(crate) mod standby;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use metrics::Metrics;
 pub use resolvers::{Resolvers, resolv_conf};
 pub use server::NameServer;
+pub use standby::{STANDBY_COMMAND, run_standby};
 
 /// How a message travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use xebec_node_plan::dns::{LISTEN, LISTEN_V6};
-use xebec_node_plan::hosts::{is_for_node_only, name_servers};
+use xebec_node_plan::hosts::{is_for_node_only, name_servers, search_domains};
 
 const OWN: &str = "/etc/resolv.conf";
 /// Where systemd-resolved names the servers that it asks; the other file names itself.
@@ -36,7 +36,13 @@ fn of_system(own: &Path, behind_resolved: &Path) -> String {
 pub struct Resolvers {
     source: Source,
     /// As they were at that moment.
-    known: Mutex<(Instant, Arc<[SocketAddr]>)>,
+    known: Mutex<(Instant, Configuration)>,
+}
+
+#[derive(Clone)]
+struct Configuration {
+    servers: Arc<[SocketAddr]>,
+    search: Arc<[String]>,
 }
 
 enum Source {
@@ -48,16 +54,26 @@ enum Source {
 impl Resolvers {
     /// Those that [`resolv_conf`] names, also when it changes.
     pub fn of_node(given: Option<PathBuf>) -> Resolvers {
-        let servers = read(given.as_deref());
-        Resolvers { source: Source::File(given), known: Mutex::new((Instant::now(), servers)) }
+        let configuration = read(given.as_deref());
+        Resolvers { source: Source::File(given), known: Mutex::new((Instant::now(), configuration)) }
     }
 
     /// These and no others.
     pub fn fixed(servers: &[SocketAddr]) -> Resolvers {
-        Resolvers { source: Source::Fixed, known: Mutex::new((Instant::now(), servers.into())) }
+        let configuration = Configuration { servers: servers.into(), search: Arc::new([]) };
+        Resolvers { source: Source::Fixed, known: Mutex::new((Instant::now(), configuration)) }
     }
 
     pub(super) fn servers(&self) -> Arc<[SocketAddr]> {
+        self.current().servers
+    }
+
+    /// The node's search list, which follows the cluster's domains in that of pods.
+    pub(super) fn search_domains(&self) -> Arc<[String]> {
+        self.current().search
+    }
+
+    fn current(&self) -> Configuration {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         match &self.source {
             Source::File(given) if known.0.elapsed() > REVIEW => *known = (Instant::now(), read(given.as_deref())),
@@ -68,10 +84,12 @@ impl Resolvers {
 }
 
 /// Without ourselves: questions would go round.
-fn read(given: Option<&Path>) -> Arc<[SocketAddr]> {
-    let servers = name_servers(&resolv_conf(given)).into_iter();
+fn read(given: Option<&Path>) -> Configuration {
+    let text = resolv_conf(given);
+    let servers = name_servers(&text).into_iter();
     let others = servers.filter(|server| ![LISTEN.address, LISTEN_V6.address].contains(server));
-    others.map(|server| SocketAddr::new(server, PORT)).collect()
+    let servers = others.map(|server| SocketAddr::new(server, PORT)).collect();
+    Configuration { servers, search: search_domains(&text).into() }
 }
 
 #[cfg(test)]

@@ -1,19 +1,21 @@
 //! Listens, decides who is answered, and puts answers together.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::FutureExt;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, Query, ResponseCode};
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{Name, RecordType};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use xebec_node_plan::dns::{Answer, Authority, Upstream, Zone};
 
 use super::datagrams::{self, Answering};
@@ -22,11 +24,18 @@ use super::metrics::QueryInfo;
 use super::replies::Replies;
 use super::{Resolvers, Transport, exchange, message};
 use crate::network::{KnownNames, LocalAddresses};
+use crate::shares::Shares;
 
 /// Between two tries to listen.
 const RETRY: Duration = Duration::from_secs(1);
 /// Clients that come by TCP at a time; more are turned away.
-const CONNECTIONS: usize = 256;
+const CONNECTIONS: usize = 512;
+/// The most of these that one pod may have.
+pub(super) const CONNECTIONS_PER_CLIENT: usize = 64;
+/// How long a server that stops goes on with the queries that it has read.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// For finding out whether a denial from stale records lets a lookup succeed. The client's lookup waits for it.
+const ALTERNATIVES_TIMEOUT: Duration = Duration::from_millis(800);
 /// For one question by TCP and its answer. Who says nothing for so long has gone.
 const SILENCE: Duration = Duration::from_secs(10);
 /// Aliases of aliases are followed so far; longer chains are rings.
@@ -51,25 +60,47 @@ pub struct NameServer {
     local: LocalAddresses,
     names: KnownNames,
     forwarder: Forwarder,
-    connections: Arc<Semaphore>,
+    connections: Shares<IpAddr>,
+    /// Pods that `local` does not know.
+    other_clients: BTreeSet<IpAddr>,
+    in_flight: TaskTracker,
 }
 
 impl NameServer {
     /// Answers the zone's pods and whoever is `local` from `names`, and from `resolvers` what is not there.
     pub fn new(zone: Zone, local: LocalAddresses, names: KnownNames, resolvers: Resolvers) -> Arc<NameServer> {
+        Arc::new(NameServer::build(zone, local, names, resolvers))
+    }
+
+    pub(super) fn build(zone: Zone, local: LocalAddresses, names: KnownNames, resolvers: Resolvers) -> NameServer {
         let forwarder = Forwarder::new(resolvers, names.clone());
-        let connections = Arc::new(Semaphore::new(CONNECTIONS));
-        Arc::new(NameServer { zone, local, names, forwarder, connections })
+        let connections = Shares::new(CONNECTIONS, CONNECTIONS_PER_CLIENT);
+        let (other_clients, in_flight) = Default::default();
+        NameServer { zone, local, names, forwarder, connections, other_clients, in_flight }
+    }
+
+    pub(super) fn also_serving(self, other_clients: BTreeSet<IpAddr>) -> Arc<NameServer> {
+        Arc::new(NameServer { other_clients, ..self })
     }
 
     /// Answers at this address until the agent stops.
     pub async fn run(self: Arc<NameServer>, listen: SocketAddr, stop: CancellationToken) {
-        stop.run_until_cancelled(self.keep_serving(listen)).await;
+        stop.run_until_cancelled(self.keep_serving(listen, || bind(listen))).await;
     }
 
-    async fn keep_serving(self: Arc<NameServer>, listen: SocketAddr) {
+    /// After the server was stopped: waits until the queries that it has read are answered. No other process will see them.
+    pub(super) async fn drain(&self) {
+        self.in_flight.close();
+        timeout(DRAIN_TIMEOUT, self.in_flight.wait()).await.ok();
+    }
+
+    /// Answers at the sockets that `open` gives, and opens them again after a failure.
+    pub(super) async fn keep_serving<F>(self: Arc<NameServer>, listen: SocketAddr, open: impl Fn() -> F)
+    where
+        F: Future<Output = io::Result<(UdpSocket, TcpListener)>>,
+    {
         loop {
-            let served = match bind(listen).await {
+            let served = match open().await {
                 Ok(sockets) => self.serve(sockets).await,
                 Err(error) => Err(error),
             };
@@ -86,7 +117,7 @@ impl NameServer {
             move |client, request: &[u8]| server.answer_datagram(&mut replies, client, request)
         };
         tokio::select! {
-            ended = datagrams::serve(udp.into_std()?, answerer) => ended,
+            ended = datagrams::serve(udp.into_std()?, &self.in_flight, answerer) => ended,
             ended = self.serve_connections(tcp) => ended,
         }
     }
@@ -130,10 +161,10 @@ impl NameServer {
                     continue;
                 }
             };
-            let place = self.connections.clone().try_acquire_owned();
-            let Some(place) = place.ok().filter(|_| self.serves(client.ip())) else { continue };
+            let place = self.serves(client.ip()).then(|| self.connections.try_take(client.ip()));
+            let Some(place) = place.flatten() else { continue };
             let server = self.clone();
-            tokio::spawn(async move {
+            self.in_flight.spawn(async move {
                 // Clients go when they have what they want.
                 drop(server.converse(stream, client.ip()).await);
                 drop(place);
@@ -159,7 +190,7 @@ impl NameServer {
             IpAddr::V4(client) => self.zone.pods.contains(client),
             IpAddr::V6(client) => self.names.read().ranges_v6().is_some_and(|ranges| ranges.pods.contains(client)),
         };
-        is_pod || self.local.has(client)
+        is_pod || self.other_clients.contains(&client) || self.local.has(client)
     }
 
     async fn answer(&self, packet: &[u8], client: IpAddr, transport: Transport) -> Option<Reply> {
@@ -168,21 +199,22 @@ impl NameServer {
             Ok(request) => request,
             Err(refusal) => return refusal.map(Reply::once),
         };
-        let reply = self.reply(&request, packet, transport).await;
+        let reply = self.reply(client, &request, packet, transport).await;
         let asked = QueryInfo { transport, client, kind: request.queries[0].query_type };
         self.names.metrics().answered(&asked, reply.as_ref().map(|reply| &reply.bytes[..]), start.elapsed());
         reply
     }
 
-    async fn reply(&self, request: &Message, packet: &[u8], transport: Transport) -> Option<Reply> {
+    async fn reply(&self, client: IpAddr, request: &Message, packet: &[u8], transport: Transport) -> Option<Reply> {
         let (answer, authority) = self.look_up(&request.queries[0]);
         let failure = || message::reply(request, ResponseCode::ServFail);
         let reply = match answer {
-            Answer::Elsewhere(servers) => match self.forwarder.ask(packet, transport, &servers).await {
+            Answer::Elsewhere(servers) => match self.forwarder.ask(client, packet, transport, &servers).await {
                 Some(reply) => return message::hand_on(reply, request, transport).map(Reply::once),
                 None => failure(),
             },
-            answer => self.compose(request, answer, &authority).await.unwrap_or_else(|_| failure()),
+            Answer::NoName if !self.may_deny(client, &request.queries[0]).await => failure(),
+            answer => self.compose(client, request, answer, &authority).await.unwrap_or_else(|_| failure()),
         };
         let lasting = message::lasts(&reply).then_some(request.queries[0].query_type);
         Some(Reply { bytes: message::encode(&reply, request, transport)?, lasting })
@@ -191,6 +223,33 @@ impl NameServer {
     fn look_up(&self, query: &Query) -> (Answer, Authority) {
         let (question, names) = (message::question(query), self.names.read());
         (self.zone.answer(&names, &question), self.zone.authority(&names))
+    }
+
+    /// Whether a name that the records lack may be denied; see [`Zone::search_alternatives`].
+    async fn may_deny(&self, client: IpAddr, query: &Query) -> bool {
+        if self.names.read().is_current() {
+            return true;
+        }
+        let (question, search) = (message::question(query), self.forwarder.search_domains());
+        let alternatives = self.zone.search_alternatives(&self.names.read(), &question, &search);
+        let Some(alternatives) = alternatives else { return true };
+        let lookups: FuturesUnordered<_> = alternatives.into_iter().map(|name| self.exists(client, name)).collect();
+        timeout(ALTERNATIVES_TIMEOUT, lookups.any(std::future::ready)).await.unwrap_or(false)
+    }
+
+    /// Names of one label are not forwarded: many a Service is named like a top-level domain.
+    async fn exists(&self, client: IpAddr, name: String) -> bool {
+        let Ok(absolute) = Name::from_ascii(format!("{}.", name.trim_end_matches('.'))) else { return false };
+        let query = Query::query(absolute, RecordType::A);
+        match self.look_up(&query).0 {
+            Answer::Records { .. } | Answer::Rewritten(_) => true,
+            Answer::Elsewhere(servers) if name.contains('.') => {
+                let Ok(request) = message::request(query) else { return false };
+                let reply = self.ask_outside(client, &request, Transport::Udp, &servers).await;
+                reply.is_some_and(|reply| reply.response_code == ResponseCode::NoError)
+            }
+            Answer::Elsewhere(_) | Answer::NoName | Answer::Nowhere | Answer::NotYet => false,
+        }
     }
 
     /// What an alias leads to. A name that people's rules have made is not made over.
@@ -205,6 +264,7 @@ impl NameServer {
     /// The reply from the cluster's names. Resolvers of pods do not go after an alias themselves, so it is followed here.
     async fn compose(
         &self,
+        client: IpAddr,
         request: &Message,
         mut answer: Answer,
         authority: &Authority,
@@ -220,7 +280,7 @@ impl NameServer {
             query.name = alias;
             answer = self.follow(&query, is_rewritten);
             if let Answer::Elsewhere(servers) = &answer {
-                self.add_from_outside(&mut reply, query, servers).await?;
+                self.add_from_outside(client, &mut reply, query, servers).await?;
                 return Ok(reply);
             }
         }
@@ -229,22 +289,29 @@ impl NameServer {
 
     async fn add_from_outside(
         &self,
+        client: IpAddr,
         reply: &mut Message,
         query: Query,
         servers: &[Upstream],
     ) -> Result<(), ProtoError> {
         let request = message::request(query)?;
-        let mut found = self.ask_outside(&request, Transport::Udp, servers).await;
+        let mut found = self.ask_outside(client, &request, Transport::Udp, servers).await;
         if found.as_ref().is_some_and(|found| found.truncation) {
-            found = self.ask_outside(&request, Transport::Tcp, servers).await;
+            found = self.ask_outside(client, &request, Transport::Tcp, servers).await;
         }
         reply.metadata.response_code = found.as_ref().map_or(ResponseCode::ServFail, |found| found.response_code);
         reply.answers.extend(found.into_iter().flat_map(|found| found.answers));
         Ok(())
     }
 
-    async fn ask_outside(&self, request: &[u8], transport: Transport, servers: &[Upstream]) -> Option<Message> {
-        let reply = self.forwarder.ask(request, transport, servers).await?;
+    async fn ask_outside(
+        &self,
+        client: IpAddr,
+        request: &[u8],
+        transport: Transport,
+        servers: &[Upstream],
+    ) -> Option<Message> {
+        let reply = self.forwarder.ask(client, request, transport, servers).await?;
         Message::from_vec(&reply).ok()
     }
 }

@@ -17,14 +17,14 @@ use xebec_node_plan::dns::{Corefile, Host, Names, Service, Target, Upstream, Zon
 use xebec_node_plan::nft::{Port, Protocol, ServiceName};
 use xebec_proto::tls::{ClientIdentity, client_config, provider};
 
-use super::{NameServer, Resolvers, Transport, exchange, server};
+use super::{NameServer, Resolvers, Transport, exchange, forwarder, server};
 use crate::network::{KnownNames, LocalAddresses};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 const HERE: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
 /// The cluster of these tests: one Service of each kind, and a headless one of many endpoints.
-fn tell(names: &mut Names) {
+pub(super) fn tell(names: &mut Names) {
     let mut set = |name: &str, service| {
         names.set(ServiceName { namespace: "shop".into(), name: name.into() }, service);
     };
@@ -136,7 +136,7 @@ async fn send(server: SocketAddr, packet: &[u8]) -> io::Result<Vec<u8>> {
     Ok(reply)
 }
 
-async fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Message {
+pub(super) async fn ask(server: SocketAddr, name: &str, kind: RecordType) -> Message {
     let request = request(name, kind);
     let reply = Message::from_vec(&send(server, &request.to_vec().unwrap()).await.unwrap()).unwrap();
     assert_eq!((reply.id, &reply.queries), (request.id, &request.queries));
@@ -406,4 +406,64 @@ async fn nonsense_is_refused_or_passed_over_and_stops_nothing() {
         socket.send_to(&good[..length], server).await.unwrap();
     }
     assert_eq!(code(&good).await, ResponseCode::NoError);
+}
+
+#[tokio::test]
+async fn stale_records_deny_no_service_and_break_no_search_for_other_names() {
+    let double = Double::start().await;
+    let ((server, names), mut told) = (serve(&[double.address]).await, Names::default());
+    tell(&mut told);
+    *names.write() = serde_json::from_slice(&serde_json::to_vec(&told).unwrap()).unwrap();
+    let code = async |name: &str| ask(server, &format!("{name}.svc.cluster.local."), RecordType::A).await.response_code;
+    for (name, expected) in [
+        ("till.shop", ResponseCode::NoError),
+        ("new.shop", ResponseCode::ServFail),
+        ("new.new-namespace", ResponseCode::ServFail),
+        ("till.shop.shop", ResponseCode::NXDomain),
+        ("example.com", ResponseCode::NXDomain),
+    ] {
+        assert_eq!(code(name).await, expected, "{name}");
+    }
+    names.write().complete(2);
+    assert_eq!(code("new.shop").await, ResponseCode::NXDomain);
+}
+
+/// Another pod than the one that [`ask`] stands for.
+const GREEDY: (Ipv4Addr, u16) = (Ipv4Addr::new(127, 0, 0, 2), 0);
+
+#[tokio::test]
+async fn queries_of_one_pod_to_a_dead_zone_leave_room_for_other_pods() {
+    let (double, dead) = (Double::start().await, UdpSocket::bind(HERE).await.unwrap());
+    let (server, names) = serve(&[double.address]).await;
+    let corefile = format!("dead.test:53 {{\n forward . {}\n}}", dead.local_addr().unwrap());
+    names.write().set_corefile(Corefile::parse([("dead.server", corefile.as_str())]));
+    let (greedy, mut packet, mut refusal) = (UdpSocket::bind(GREEDY).await.unwrap(), [0; 512], [0; 512]);
+    let query = request("a.dead.test.", RecordType::A).to_vec().unwrap();
+    for _ in 0..forwarder::UNDER_WAY_PER_CLIENT + 64 {
+        greedy.send_to(&query, server).await.unwrap();
+        // Waits until it is forwarded or refused, so that none is lost in a full socket buffer.
+        tokio::select! {
+            _ = dead.recv(&mut packet) => {}
+            _ = greedy.recv_from(&mut refusal) => {}
+        }
+    }
+    assert_eq!(ask(server, "www.example.com.", RecordType::A).await.response_code, ResponseCode::NoError);
+    assert!(!names.metrics().to_string().contains("rejects_total 0"), "the greedy pod was held to its share");
+}
+
+#[tokio::test]
+async fn connections_of_one_pod_leave_room_for_other_pods() {
+    let ((server, names), mut held) = (serve(&[]).await, Vec::new());
+    tell(&mut names.write());
+    for _ in 0..=server::CONNECTIONS_PER_CLIENT {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(GREEDY.into()).unwrap();
+        held.push(socket.connect(server).await.unwrap());
+    }
+    let mut refused = held.pop().unwrap();
+    exchange::write(&mut refused, &request("svc.cluster.local.", RecordType::A).to_vec().unwrap()).await.ok();
+    assert!(exchange::read(&mut refused).await.is_err());
+    let mut stream = TcpStream::connect(server).await.unwrap();
+    let reply = ask_by_stream(server, &mut stream, "till.shop.svc.cluster.local.", RecordType::A).await;
+    assert_eq!(reply.response_code, ResponseCode::NoError);
 }

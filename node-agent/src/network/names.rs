@@ -2,10 +2,13 @@
 //! master can be reached answers as the one before it did.
 
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 use xebec_node_plan::dns::{Corefile, Host, Names, Service, Target};
 use xebec_node_plan::nft::Port;
 use xebec_proto::v1::{EndpointName, NameRules, NetworkService};
@@ -13,8 +16,14 @@ use xebec_proto::v1::{EndpointName, NameRules, NetworkService};
 use crate::dns::Metrics;
 use crate::saved::{SaveError, Saved};
 
-/// Between two looks whether there is something new to keep. What is on disk counts only until a master speaks.
-const KEEP: Duration = Duration::from_secs(30);
+/// Between two checks for changes to save. The saved records are answered from the moment that the agent is killed.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The same in a cluster so large that saving takes long, and after a failure.
+const LONGEST_SAVE_INTERVAL: Duration = Duration::from_secs(30);
+/// The pause after saving is so many times as long as saving took.
+const PAUSE_FACTOR: u32 = 20;
+/// How long an agent that stops waits for the disk.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Many read while one writes.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +31,9 @@ pub struct KnownNames {
     names: Arc<RwLock<Names>>,
     /// How often somebody has had them to change.
     changes: Arc<AtomicU64>,
+    /// The value of `changes` that is on disk.
+    saved: watch::Sender<u64>,
+    save_wanted: Arc<Notify>,
     /// How those who ask for names fare.
     metrics: Arc<Metrics>,
 }
@@ -32,24 +44,44 @@ impl KnownNames {
         KnownNames { names: Arc::new(RwLock::new(saved.value().clone())), ..KnownNames::default() }
     }
 
+    /// The records that an agent has saved in its data directory.
+    pub(crate) fn load(data_dir: &Path) -> Result<KnownNames, SaveError> {
+        Ok(KnownNames::of(&Saved::load(data_dir, "names.json")?))
+    }
+
     /// Saves them when they have changed, again and again.
     pub(super) async fn keep(self, mut saved: Saved<Names>) {
+        let mut pause = SAVE_INTERVAL;
         loop {
-            tokio::time::sleep(KEEP).await;
-            let state = |names: &Names| (names.generation(), names.ranges_v6());
-            if state(&self.read()) == state(saved.value()) {
+            timeout(pause, self.save_wanted.notified()).await.ok();
+            let (changes, names, started) = (self.changes(), self.clone(), Instant::now());
+            if changes == *self.saved.borrow() {
+                pause = SAVE_INTERVAL;
                 continue;
             }
-            let names = self.clone();
             let work = tokio::task::spawn_blocking(move || {
                 let current = names.read().clone();
                 let result = saved.change(|known| *known = current);
                 (saved, result)
             });
             let Ok((back, result)) = work.await else { return };
-            report(result);
             saved = back;
+            pause = (started.elapsed() * PAUSE_FACTOR).clamp(SAVE_INTERVAL, LONGEST_SAVE_INTERVAL);
+            match result {
+                Ok(()) => _ = self.saved.send_replace(changes),
+                Err(error) => {
+                    tracing::warn!(error = &error as &dyn std::error::Error, "the names of the cluster were not saved");
+                    pause = LONGEST_SAVE_INTERVAL;
+                }
+            }
         }
+    }
+
+    /// Waits until the present records are on disk, or gives up.
+    pub(crate) async fn save_now(&self) {
+        let (changes, mut saved) = (self.changes(), self.saved.subscribe());
+        self.save_wanted.notify_one();
+        timeout(SAVE_TIMEOUT, saved.wait_for(|saved| *saved >= changes)).await.ok();
     }
 
     /// As they are. A change waits for it to be dropped.
@@ -78,12 +110,6 @@ impl KnownNames {
     /// What was read after this number was given holds until there is another.
     pub(crate) fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
-    }
-}
-
-fn report(result: Result<(), SaveError>) {
-    if let Err(error) = result {
-        tracing::warn!(error = &error as &dyn std::error::Error, "the names of the cluster were not saved");
     }
 }
 

@@ -15,7 +15,7 @@ use crate::addresses::RangesV6;
 use crate::nft::ServiceName;
 
 /// See the module's documentation.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Eq, Serialize, Deserialize)]
 #[serde(from = "SavedNames", into = "SavedNames")]
 pub struct Names {
     services: BTreeMap<ServiceName, Service>,
@@ -24,6 +24,16 @@ pub struct Names {
     generation: Option<u64>,
     corefile: Corefile,
     ranges_v6: Option<RangesV6>,
+    is_current: bool,
+}
+
+/// Equal records are equal, whether they came from a master or from the disk.
+impl PartialEq for Names {
+    fn eq(&self, other: &Names) -> bool {
+        let Names { services, owners, generation, corefile, ranges_v6, is_current: _ } = self;
+        (services, owners, generation, corefile, ranges_v6)
+            == (&other.services, &other.owners, &other.generation, &other.corefile, &other.ranges_v6)
+    }
 }
 
 /// Names as they are kept on disk.
@@ -112,6 +122,12 @@ impl Names {
     /// Everything up to this generation has been told.
     pub fn complete(&mut self, generation: u64) {
         self.generation = self.generation.max(Some(generation));
+        self.is_current = true;
+    }
+
+    /// False for records that were loaded from the disk, until a master has sent all of them again.
+    pub fn is_current(&self) -> bool {
+        self.is_current
     }
 
     /// The addresses of the cluster's name server, as its Service says, IPv4 first.

@@ -8,8 +8,9 @@ use crate::resources::QosClass;
 
 /// The commands that run until they are asked to end.
 const DAEMONS: [&str; 3] = ["server", "agent", "dev"];
-/// How containerd and its shims are told who they are, and where that lies in an agent's data directory.
-const RUNTIME: [(&str, &str); 2] = [("--config", "containerd/config.toml"), ("-address", "containerd/c.sock")];
+/// The flags by which containerd, its shims and the DNS standby are recognized, with their paths in an agent's data directory.
+const RUNTIME: [(&str, &str); 3] =
+    [("--config", "containerd/config.toml"), ("-address", "containerd/c.sock"), ("--socket", "dns/standby.sock")];
 
 /// A process of the machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -53,7 +54,7 @@ enum ProcessRole {
     Daemon,
     /// In a container of a pod.
     Pod,
-    /// containerd and its shims.
+    /// containerd, its shims and the DNS standby, which pods need until they have ended.
     Runtime,
 }
 
@@ -158,6 +159,11 @@ mod tests {
         check(process(1, &format!("{shim} /run/containerd/containerd.sock")), None);
         let containerd = "containerd --config /var/lib/xebec/agent/containerd/config.toml";
         check(process(1, containerd), Some(ProcessRole::Runtime));
+        check(
+            process(1, "xebec dns-standby --socket /var/lib/xebec/agent/dns/standby.sock"),
+            Some(ProcessRole::Runtime),
+        );
+        check(process(1, "xebec dns-standby --socket /srv/other/dns/standby.sock"), None);
         check(process(1, "tail -f /var/lib/xebec/agent/containerd/log"), None);
         check(in_cgroup(1, "/xebec/pod12/web-0"), Some(ProcessRole::Pod));
         check(in_cgroup(1, "/xebec/besteffort/pod12/web-0"), Some(ProcessRole::Pod));
