@@ -11,9 +11,13 @@ use crate::pod::containers;
 use crate::string_map::Labels;
 use crate::{Meta, StringMap, fnv};
 
-/// Labels that differ between the pods or the revisions of one workload. They do not make strangers of them.
+/// The label that separates the ReplicaSets of a Deployment. Each is spread by itself: the pods of the previous one are about to leave, and
+/// avoiding them would put all new pods on the nodes that had none.
+pub const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
+
+/// Labels that differ between the pods or the revisions of one workload.
 pub const OWN_LABELS: [&str; 5] = [
-    "pod-template-hash",
+    TEMPLATE_HASH_LABEL,
     "controller-revision-hash",
     "statefulset.kubernetes.io/pod-name",
     "apps.kubernetes.io/pod-index",
@@ -151,7 +155,8 @@ fn bound(text: &str) -> String {
 
 /// A collision only costs a little spreading.
 fn group(namespace: &str, labels: &StringMap) -> u64 {
-    let shared = labels.iter().filter(|(key, _)| !OWN_LABELS.contains(&key.as_str()));
+    let shared =
+        labels.iter().filter(|(key, _)| key.as_str() == TEMPLATE_HASH_LABEL || !OWN_LABELS.contains(&key.as_str()));
     let words = shared.flat_map(|(key, value)| [key.as_str(), value.as_str()]);
     fnv::of_words(std::iter::once(namespace).chain(words).map(str::as_bytes))
 }

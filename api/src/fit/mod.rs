@@ -10,7 +10,7 @@ mod resources;
 mod taints;
 mod volumes;
 
-pub use demand::{Demand, HostPort, OWN_LABELS, host_ports};
+pub use demand::{Demand, HostPort, OWN_LABELS, TEMPLATE_HASH_LABEL, host_ports};
 pub use devices::{DeviceNeed, DeviceSearch, Found};
 pub use node_affinity::{Requirement, RequirementOperator, SelectorTerm, selector_term};
 pub use pod_rules::{PodRules, PodSelector, PodTerm, SpreadConstraint};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1;
-use xebec_api::StringMap;
 use xebec_api::fit::images::ImageKey;
 use xebec_api::fit::{Demand, HostPort, Resources};
 use xebec_api::node::{NodeFacts, Readiness};
+use xebec_api::{Meta, StringMap};
 
 /// A taint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,17 +69,20 @@ pub(crate) struct Usage {
     requests: Resources,
     assumed: (i64, i64),
     host_ports: Box<[HostPort]>,
-    group: u64,
+    /// `None` for a terminating pod.
+    group: Option<u64>,
 }
 
 impl Usage {
-    pub(crate) fn of(demand: &Demand) -> Self {
+    /// A terminating pod still holds its resources and ports, but counts in no score: it will be gone while a new pod runs.
+    pub(crate) fn of(meta: &Meta, demand: &Demand) -> Self {
         let assumed = demand.requests.assumed();
+        let stays = meta.deletion_timestamp.is_none();
         Self {
             requests: demand.requests.clone(),
-            assumed: (assumed.milli_cpu, assumed.memory),
+            assumed: if stays { (assumed.milli_cpu, assumed.memory) } else { (0, 0) },
             host_ports: demand.host_ports.clone(),
-            group: demand.group,
+            group: stays.then_some(demand.group),
         }
     }
 }
@@ -127,8 +130,10 @@ impl NodeState {
         self.requested.add(&usage.requests);
         self.assumed = (self.assumed.0.saturating_add(usage.assumed.0), self.assumed.1.saturating_add(usage.assumed.1));
         self.host_ports.extend(usage.host_ports.iter().cloned());
-        *self.groups.entry(usage.group).or_default() += 1;
-        self.group_bits |= bit_of(usage.group);
+        if let Some(group) = usage.group {
+            *self.groups.entry(group).or_default() += 1;
+            self.group_bits |= bit_of(group);
+        }
     }
 
     pub(crate) fn remove(&mut self, usage: &Usage) {
@@ -139,12 +144,13 @@ impl NodeState {
                 self.host_ports.swap_remove(at);
             }
         }
-        let left = self.groups.get(&usage.group).copied().unwrap_or(0).saturating_sub(1);
+        let Some(group) = usage.group else { return };
+        let left = self.groups.get(&group).copied().unwrap_or(0).saturating_sub(1);
         if left == 0 {
-            self.groups.remove(&usage.group);
+            self.groups.remove(&group);
             self.group_bits = self.groups.keys().fold(0, |bits, group| bits | bit_of(*group));
         } else {
-            self.groups.insert(usage.group, left);
+            self.groups.insert(group, left);
         }
     }
 

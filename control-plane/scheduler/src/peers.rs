@@ -1,9 +1,10 @@
 //! Which pods are a pod's like when it does not say so itself: those behind the same Services, or else those with the same labels.
+//! For a pod of a Deployment only those of its ReplicaSet count, as in kube-scheduler.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use xebec_api::LabelSelector;
-use xebec_api::fit::{OWN_LABELS, PodSelector};
+use xebec_api::fit::{OWN_LABELS, PodSelector, TEMPLATE_HASH_LABEL};
 
 use crate::census::Identity;
 
@@ -50,12 +51,14 @@ impl Peers {
 
     fn find(&self, pod: &Identity) -> Option<PodSelector> {
         let mut shared = pod.labels.to_map();
+        let revision = shared.remove_entry(TEMPLATE_HASH_LABEL);
         shared.retain(|key, _| !OWN_LABELS.contains(&key.as_str()));
         let begin = (pod.namespace.clone(), String::new());
         let services = self.services.range(begin..).take_while(|((namespace, _), _)| *namespace == pod.namespace);
         let own = services.filter(|(_, selector)| selector.iter().all(|(key, value)| shared.get(key) == Some(value)));
         let selected: Labels = own.flat_map(|(_, selector)| selector.clone()).collect();
-        let labels = if selected.is_empty() { shared } else { selected };
+        let mut labels = if selected.is_empty() { shared } else { selected };
+        labels.extend(revision);
         (!labels.is_empty()).then(|| PodSelector {
             namespaces: BTreeSet::from([pod.namespace.clone()]),
             namespace_selector: None,

@@ -142,7 +142,7 @@ impl Snapshot {
 
     fn is_same(&self, placed: &PlacedPod, node: &str, meta: &Meta, pod: &PodFacts) -> bool {
         let is_there = placed.assignment != Assignment::Nominated && &*self.node(placed.node).name == node;
-        is_there && placed.member.identity.is_of(meta) && placed.usage == Usage::of(&pod.demand)
+        is_there && placed.member.identity.is_of(meta) && placed.usage == Usage::of(meta, &pod.demand)
     }
 
     /// A pod is gone, or its binding failed.
@@ -281,7 +281,7 @@ impl Snapshot {
 
     /// Counts a pod on a node.
     pub(crate) fn put(&mut self, meta: &Meta, pod: &PodFacts, node: NodeId, assignment: Assignment) {
-        let usage = Usage::of(&pod.demand);
+        let usage = Usage::of(meta, &pod.demand);
         self.node_mut(node).add(&usage);
         let member = self.census.add(node, Identity::of(meta), pod.demand.pod_rules.as_deref());
         let uid: Arc<str> = meta.uid.as_str().into();

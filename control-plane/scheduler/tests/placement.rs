@@ -210,3 +210,40 @@ fn a_thousand_nodes_fill_evenly() {
     assert!(decisions.iter().all(|decision| matches!(decision, Decision::Bind { .. })));
     assert!(snapshot.nodes().all(|node| node.requested.pods == 10));
 }
+
+/// Replaces six pods that are all on `n2`, two at a time as a rolling update does, and returns how many new ones `n1` gets. Old pods
+/// remain terminating until the end.
+fn new_pods_on_the_empty_node(zones: [&str; 2], request: &str, new_hash: &str) -> usize {
+    let mut snapshot = Snapshot::new();
+    for (name, zone) in ["n1", "n2"].into_iter().zip(zones) {
+        apply_node(&mut snapshot, name, &node(name, &["pods=110", &format!("topology.kubernetes.io/zone={zone}")]));
+    }
+    let replica = |hash: &str| {
+        let mut replica = pod("web", &[request]);
+        replica["metadata"]["labels"]["pod-template-hash"] = json!(hash);
+        replica
+    };
+    let mut old = replica("old");
+    old["spec"]["nodeName"] = json!("n2");
+    (0..6).for_each(|n| apply_pod(&mut snapshot, &format!("old-{n}"), &old));
+    old["metadata"]["deletionTimestamp"] = json!("2030-01-01T00:00:00Z");
+    let mut on_n1 = 0;
+    for n in 0..6 {
+        // With the same hash, the pods were deleted and their ReplicaSet replaces them.
+        let leaving = if new_hash == "old" { 0..6 } else { 0..n / 2 * 2 };
+        leaving.for_each(|n| apply_pod(&mut snapshot, &format!("old-{n}"), &old));
+        let new = stored(&format!("new-{n}"), &replica(new_hash));
+        let decisions = snapshot.schedule(&[Candidate::new(&new).unwrap()]);
+        on_n1 += usize::from(matches!(&decisions[0], Decision::Bind { node } if &**node == "n1"));
+    }
+    on_n1
+}
+
+#[test]
+fn replacements_are_spread_regardless_of_the_pods_that_they_replace() {
+    for zones in [["a", "a"], ["a", "b"]] {
+        for (request, hash) in [("times=1", "new"), ("cpu=100m", "new"), ("cpu=100m", "old")] {
+            assert_eq!(new_pods_on_the_empty_node(zones, request, hash), 3, "{zones:?} {request} {hash}");
+        }
+    }
+}
