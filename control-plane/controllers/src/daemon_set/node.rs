@@ -33,17 +33,20 @@ pub(super) fn settle<'a>(set: &Set<'a>, node: DaemonNode<'a>) -> Vec<Step<'a>> {
 }
 
 /// One pod of the newest template may be there, and one of an older as long as that is needed. Of several the one that works stays.
+///
+/// If the strategy stops allowing surge, the new pod goes: it may wait for a host port that the old one holds until its turn comes.
 fn surplus<'a>(set: &Set<'a>, node: DaemonNode<'a>) -> Vec<Step<'a>> {
     let mut active: Vec<Replica<'a>> = node.active().collect();
-    active.sort_by_key(|pod| !set.is_available(*pod));
+    active.sort_by_key(|pod| (!set.is_available(*pod), !pod.facts.ready));
     let (new, old): (Vec<Replica<'a>>, Vec<Replica<'a>>) =
         active.into_iter().partition(|pod| set.revisions.is_latest(pod.entry));
     let is_replaced = match (new.first(), old.first()) {
         (Some(new), Some(old)) => set.is_available(*new) || !old.facts.ready,
         _ => false,
     };
-    let needed = usize::from(!is_replaced);
-    new.into_iter().skip(1).chain(old.into_iter().skip(needed)).map(|pod| Step::Delete(node, pod)).collect()
+    let kept_new = usize::from(is_replaced || old.is_empty() || set.max_surge() > 0);
+    let kept_old = usize::from(!is_replaced);
+    new.into_iter().skip(kept_new).chain(old.into_iter().skip(kept_old)).map(|pod| Step::Delete(node, pod)).collect()
 }
 
 /// Pods of the newest template that have ended on a node. Those of older ones are no example for the next.

@@ -105,7 +105,7 @@ impl<'a> Set<'a> {
 
     /// How many nodes may have a second pod during an update.
     pub(super) fn max_surge(&self) -> usize {
-        self.strategy.max_surge(self.wanted_count()).map_or(0, count)
+        self.strategy.max_surge(self.wanted_count()).filter(|_| !self.updates_on_delete()).map_or(0, count)
     }
 
     /// How many nodes may be without an available pod during an update; with no surge at least one: else nothing could ever move.

@@ -75,7 +75,8 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
 
 /// The next step; none if all is as it should be.
 fn step(rollout: &Rollout<'_>) -> Vec<Action> {
-    let steps: [fn(&Rollout<'_>) -> Vec<Action>; 4] = [revision::number, scale::resize, advance, history::clean_up];
+    let steps: [fn(&Rollout<'_>) -> Vec<Action>; 5] =
+        [revision::number, new_set::follow_min_ready, scale::resize, advance, history::clean_up];
     steps.iter().map(|step| step(rollout)).find(|actions| !actions.is_empty()).unwrap_or_default()
 }
 

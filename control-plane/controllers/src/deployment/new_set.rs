@@ -25,6 +25,14 @@ pub(super) fn create(rollout: &Rollout<'_>, replicas: i64) -> Vec<Action> {
     vec![if replicas > 0 { create.followed_by(rollout.scaled(&name, 0, replicas)) } else { create }]
 }
 
+/// Passes a changed `minReadySeconds` on to the current set. It is no part of the template, and the set's availability paces the rollout.
+pub(super) fn follow_min_ready(rollout: &Rollout<'_>) -> Vec<Action> {
+    let wanted = rollout.spec.min_ready_seconds;
+    let outdated = rollout.new.iter().filter(|new| new.min_ready_seconds != wanted);
+    let patch = || json!({"spec": {"minReadySeconds": wanted}});
+    outdated.map(|new| Action::Patch { target: new.entry.exactly(), status: false, patch: patch() }).collect()
+}
+
 fn object(rollout: &Rollout<'_>, name: &str, hash: &str, replicas: i64) -> Value {
     let mut template = rollout.spec.template.clone();
     let mut selector = rollout.spec.selector.clone();

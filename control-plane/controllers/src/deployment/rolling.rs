@@ -30,8 +30,8 @@ fn room(rollout: &Rollout<'_>, new: i64) -> i64 {
     free.min(rollout.replicas() - new).max(0)
 }
 
-/// Takes from the old sets what is not needed: first pods that are not available anyway, then available ones, oldest set
-/// first, as far as enough stay available.
+/// Takes from the old sets what is not needed: first pods that are not ready, then ready ones that are not available yet, then
+/// available ones, oldest set first, as far as enough stay available.
 fn shrink(rollout: &Rollout<'_>) -> Vec<Action> {
     let min_available = rollout.replicas() - rollout.max_unavailable();
     let new_unavailable = rollout.new.as_ref().map_or(0, |new| new.replicas - new.available());
@@ -40,17 +40,18 @@ fn shrink(rollout: &Rollout<'_>) -> Vec<Action> {
         return Vec::new();
     }
     let mut sizes: Vec<i64> = rollout.old.iter().map(|set| set.replicas).collect();
-    let left = take_unavailable(&rollout.old, &mut sizes, allowed);
+    let left = take_beyond(&rollout.old, &mut sizes, allowed, Set::ready);
+    let left = take_beyond(&rollout.old, &mut sizes, left, Set::available);
     let available: i64 = rollout.sets().map(Set::available).sum();
     take_available(&mut sizes, left.min(available - min_available));
     let changed = rollout.old.iter().zip(sizes).filter(|(set, size)| set.replicas != *size);
     changed.flat_map(|(set, size)| rollout.scale(set, size)).collect()
 }
 
-/// Takes unavailable pods away. Says how many more may go.
-fn take_unavailable(sets: &[Set<'_>], sizes: &mut [i64], mut allowed: i64) -> i64 {
+/// Shrinks each set towards the number of pods that it keeps. Says how many more may go.
+fn take_beyond<'a>(sets: &[Set<'a>], sizes: &mut [i64], mut allowed: i64, keeps: fn(&Set<'a>) -> i64) -> i64 {
     for (set, size) in sets.iter().zip(sizes) {
-        let taken = (set.replicas - set.available()).clamp(0, allowed);
+        let taken = (*size - keeps(set)).clamp(0, allowed);
         *size -= taken;
         allowed -= taken;
     }

@@ -76,6 +76,7 @@ pub(super) struct Set<'a> {
     pub(super) entry: &'a Entry,
     /// Wanted.
     pub(super) replicas: i64,
+    pub(super) min_ready_seconds: u32,
     /// Its template without the label that names it.
     pub(super) template: Value,
     pub(super) status: SetStatus,
@@ -89,8 +90,11 @@ struct ReplicaSet {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct SetSpec {
     replicas: Option<i64>,
+    #[serde(default)]
+    min_ready_seconds: u32,
     #[serde(default)]
     template: Value,
 }
@@ -110,7 +114,8 @@ impl<'a> Set<'a> {
     fn read(entry: &'a Entry) -> Option<Self> {
         let object: ReplicaSet = entry.object.decode().ok()?;
         let template = unnamed(object.spec.template);
-        Some(Self { entry, replicas: object.spec.replicas.unwrap_or(1), template, status: object.status })
+        let (replicas, min_ready_seconds) = (object.spec.replicas.unwrap_or(1), object.spec.min_ready_seconds);
+        Some(Self { entry, replicas, min_ready_seconds, template, status: object.status })
     }
 
     pub(super) fn name(&self) -> &str {
@@ -124,6 +129,11 @@ impl<'a> Set<'a> {
 
     pub(super) fn revision(&self) -> i64 {
         self.number(REVISION).unwrap_or(0)
+    }
+
+    /// Ready pods it will keep, whether or not they have been ready for `minReadySeconds`.
+    pub(super) fn ready(&self) -> i64 {
+        self.status.ready_replicas.min(self.replicas).max(self.available())
     }
 
     /// Available pods it will keep: those beyond what it now wants are as good as gone.

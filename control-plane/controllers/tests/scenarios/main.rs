@@ -32,6 +32,7 @@ mod service_lb;
 mod storage;
 #[path = "../support/mod.rs"]
 mod support;
+mod update_strategies;
 mod volumes;
 mod zones;
 
