@@ -11,7 +11,7 @@ use xebec_proto::v1;
 use super::uptime::Uptime;
 use crate::nodes::{NodeLiveness, NodeUsageReport};
 
-/// Where the runtime learns of nodes: the sessions of this master.
+/// Where the runtime learns of nodes: the sessions of this master, and what other masters report of theirs.
 pub trait NodeWatch: Send + Sync {
     /// When each node was last heard.
     fn liveness(&self) -> Vec<NodeLiveness>;
@@ -54,7 +54,9 @@ impl NodeMonitor {
     pub(super) fn listen(&mut self, nodes: &dyn NodeWatch, world: &mut World, uptime: &Uptime) -> Vec<Key> {
         self.listened = Some(Instant::now());
         let heard = nodes.liveness().into_iter();
-        heard.filter_map(|node| world.heard(&node.name, uptime.at(node.last_heard))).collect()
+        let keys = heard.filter_map(|node| world.heard(&node.name, uptime.at(node.last_heard))).collect();
+        world.check_isolation(uptime.now());
+        keys
     }
 
     /// Takes over what pods use, if somebody goes by it, unless that was done not long ago.

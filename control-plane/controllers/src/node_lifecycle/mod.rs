@@ -6,9 +6,11 @@
 //!  heard again ─▶ those conditions go (status.rs) ─▶ the node's session reports its own ─▶ taints go
 //! ```
 //!
-//! Whether a node is lost is for the leader alone to say, by what it hears itself: it makes the conditions Unknown, and it
-//! takes that back. The session that writes the node's reports may be another master's, which leaves Unknown conditions
-//! alone. So a node that only the others hear is lost, and its state does not flip to and fro.
+//! A node is lost when no master hears it. Only the leader writes that: it makes the conditions Unknown, and it takes that
+//! back. The session that writes the node's reports leaves Unknown conditions alone, so the state does not flip to and fro.
+//!
+//! When all nodes fall silent together, it is more likely the masters that are cut off. The nodes become Unknown, but their
+//! pods stay Ready: otherwise the first thing that nodes learn when they are back is that every Service is empty.
 //!
 //! Silence is measured on the leader's uptime: a jump of the wall clock loses no node, and a new leader gives each node
 //! the whole grace from its own beginning. While no node at all is ready nobody is evicted because of that: then it is
@@ -28,13 +30,15 @@ use crate::action::Outcome;
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::time::Moment;
-use crate::world::{Entry, NodeFacts, Readiness, Transition, World};
+use crate::world::{Entry, Isolation, NodeFacts, Readiness, Transition, World};
 
 pub use status::SILENT;
 use zone::EvictionTiming;
 
 /// How often a node that lives is heard.
 const HEARTBEAT: Duration = Duration::from_secs(1);
+/// After the first node is heard again, the others have this long to reconnect.
+const RECONNECT: Duration = Duration::from_secs(10);
 const COMPONENT: &str = "node-controller";
 
 pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
@@ -76,7 +80,8 @@ struct MonitoredNode<'a> {
 pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outcome {
     let Some(node) = watch(world, object, now) else { return Outcome::default() };
     let mut outcome = Outcome { actions: Vec::new(), requeue: node.patience };
-    let turn = zone::turn(world, &node, now);
+    let hold = node.patience.is_none().then(|| hold(world, now)).flatten();
+    let turn = hold.map_or_else(|| zone::turn(world, &node, now), EvictionTiming::In);
     let wanted = taints::wanted(node.facts, turn == EvictionTiming::Now);
     let lost = node.facts.readiness == Readiness::Unknown;
     match node.patience {
@@ -89,13 +94,22 @@ pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outco
         outcome.look_again(Some(wait));
     }
     // One that is heard says itself how its pods are, and would say it again.
-    if node.patience.is_none() {
+    if node.patience.is_none() && hold.is_none() {
         outcome.actions.extend(world.pods_on(&object.name).filter_map(|pod| status::unready(pod, now)));
     }
     if node.facts.evicts() {
         evict::evict(world, &node, &wanted, now, &mut outcome);
     }
     outcome
+}
+
+/// For how much longer the silence of a node says nothing about its pods.
+fn hold(world: &World, now: Moment) -> Option<Duration> {
+    match world.isolation() {
+        Isolation::Never => None,
+        Isolation::Ongoing => Some(RECONNECT),
+        Isolation::Ended(at) => (at + RECONNECT).checked_sub(now.uptime).filter(|left| !left.is_zero()),
+    }
 }
 
 fn watch<'a>(world: &'a World, object: &ObjectRef, now: Moment) -> Option<MonitoredNode<'a>> {

@@ -3,10 +3,11 @@
 //!
 //! | nodes of a zone that are not ready | from how many pods are evicted |
 //! | --- | --- |
-//! | up to two, or fewer than 55 % | all of them |
+//! | up to two | all of them |
+//! | fewer than 55 % | one in 10 s |
 //! | more, in a zone of up to 50 nodes | none |
 //! | more, in a larger one | one in 100 s |
-//! | all, while nodes of other zones are ready | all of them: the zone is down |
+//! | all, while nodes of other zones are ready | one in 10 s: the zone is down |
 //! | all of the cluster | none |
 //!
 //! A node from which nobody is evicted has no taint of effect NoExecute for its state. So pods have all the time that they
@@ -29,8 +30,10 @@ const BROKEN_PERCENT: usize = 55;
 const BY_THEMSELVES: usize = 2;
 /// In a zone of more nodes pods are still evicted, slowly.
 const LARGE: usize = 50;
-/// Between one node and the next, then.
-const PAUSE: Duration = Duration::from_secs(100);
+/// Between one node and the next: Kubernetes' `--node-eviction-rate` of 0.1.
+const PAUSE: Duration = Duration::from_secs(10);
+/// The same in a large zone that has a problem: `--secondary-node-eviction-rate` of 0.01.
+const LONG_PAUSE: Duration = Duration::from_secs(100);
 /// Who joins is ready by then, as a rule, and has no pods before. So thousands that join cost fewer writes.
 const JOINS: Duration = Duration::from_secs(5);
 
@@ -49,17 +52,17 @@ pub(super) enum EvictionTiming {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EvictionRate {
     All,
-    OneAfterAnother,
+    OneIn(Duration),
     None,
 }
 
 impl EvictionRate {
     fn of([ready, unready]: [usize; 2]) -> Self {
         let all = ready + unready;
-        let is_well = unready <= BY_THEMSELVES || unready * 100 < all * BROKEN_PERCENT;
         match all > LARGE {
-            _ if is_well || ready == 0 => Self::All,
-            true => Self::OneAfterAnother,
+            _ if unready <= BY_THEMSELVES => Self::All,
+            _ if unready * 100 < all * BROKEN_PERCENT || ready == 0 => Self::OneIn(PAUSE),
+            true => Self::OneIn(LONG_PAUSE),
             false => Self::None,
         }
     }
@@ -79,7 +82,7 @@ pub(super) fn turn(world: &World, node: &MonitoredNode<'_>, now: Moment) -> Evic
     }
     match EvictionRate::of(sizes(world, node.facts.zone.as_deref())) {
         EvictionRate::All => EvictionTiming::Now,
-        EvictionRate::OneAfterAnother => in_line(world, node, now),
+        EvictionRate::OneIn(pause) => in_line(world, node, pause, now),
         EvictionRate::None => EvictionTiming::Held,
     }
 }
@@ -90,8 +93,12 @@ fn sizes(world: &World, zone: Option<&str>) -> [usize; 2] {
 }
 
 /// Who has its turn shows by the time of its taint, so whoever leads next knows too. The others come by their names.
-fn in_line(world: &World, node: &MonitoredNode<'_>, now: Moment) -> EvictionTiming {
+fn in_line(world: &World, node: &MonitoredNode<'_>, pause: Duration, now: Moment) -> EvictionTiming {
     let (name, own) = (&node.entry.reference.name, evicting_since(node.facts));
+    // A node that had its turn long ago does not queue again before one that was just lost.
+    if own.is_some_and(|own| now.until(own, pause).is_none()) {
+        return EvictionTiming::Now;
+    }
     let (mut last, mut before): (Option<Timestamp>, u32) = (None, 0);
     for other in world.nodes_at(&ZonePlace::new(node.facts.zone.as_deref(), false)) {
         let other_name = &other.reference.name;
@@ -103,8 +110,9 @@ fn in_line(world: &World, node: &MonitoredNode<'_>, now: Moment) -> EvictionTimi
         }
     }
     let moment = Moment { wall: own.unwrap_or(now.wall), ..now };
-    let left = last.and_then(|last| moment.until(last, PAUSE)).unwrap_or_default() + PAUSE * before;
-    if left.is_zero() { EvictionTiming::Now } else { EvictionTiming::In(left) }
+    let left = last.and_then(|last| moment.until(last, pause)).unwrap_or_default() + pause * before;
+    // Those before it may recover meanwhile.
+    if left.is_zero() { EvictionTiming::Now } else { EvictionTiming::In(left.min(pause)) }
 }
 
 /// Adds the nodes of which something else is true because pods of their zone are evicted at another rate by this change.
@@ -140,12 +148,12 @@ mod tests {
         check(1, 0, EvictionRate::All);
         check(1, 2, EvictionRate::All);
         check(1, 3, EvictionRate::None);
-        check(3, 3, EvictionRate::All);
+        check(3, 3, EvictionRate::OneIn(PAUSE));
         check(9, 11, EvictionRate::None);
-        check(10, 11, EvictionRate::All);
-        check(0, 4, EvictionRate::All);
+        check(10, 11, EvictionRate::OneIn(PAUSE));
+        check(0, 4, EvictionRate::OneIn(PAUSE));
         check(22, 28, EvictionRate::None);
-        check(22, 29, EvictionRate::OneAfterAnother);
-        check(950, 50, EvictionRate::All);
+        check(22, 29, EvictionRate::OneIn(LONG_PAUSE));
+        check(950, 50, EvictionRate::OneIn(PAUSE));
     }
 }

@@ -121,6 +121,15 @@ pub struct Failure {
     pub message: String,
 }
 
+/// Whether the masters are cut off from all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    Never,
+    Ongoing,
+    /// At this point of the leader's uptime.
+    Ended(Duration),
+}
+
 /// The cluster as of one revision.
 pub struct World {
     settings: Settings,
@@ -131,6 +140,7 @@ pub struct World {
     gone: GonePods,
     revision: u64,
     heard: BTreeMap<Arc<str>, Duration>,
+    isolation: Isolation,
     failures: BTreeMap<Key, Failure>,
     usage: BTreeMap<ObjectRef, PodUsage>,
     metrics: BTreeMap<MetricQuery, MetricAnswer>,
@@ -151,6 +161,7 @@ impl World {
             gone: GonePods::default(),
             revision: 0,
             heard: BTreeMap::new(),
+            isolation: Isolation::Never,
             failures: BTreeMap::new(),
             usage: BTreeMap::new(),
             metrics: BTreeMap::new(),
@@ -236,6 +247,24 @@ impl World {
     /// When a node was last heard, in the leader's uptime. One that has not been heard yet counts from the beginning.
     pub fn last_heard(&self, node: &str) -> Duration {
         self.heard.get(node).copied().unwrap_or_default()
+    }
+
+    /// Notes, when all heartbeats are taken in, whether any node is still heard. Nodes that fail together were last heard up to one
+    /// heartbeat apart, so this counts less silence than the grace. A cluster's only node is judged by itself.
+    pub fn check_isolation(&mut self, uptime: Duration) {
+        let recently = uptime.saturating_sub(self.settings.node_monitor_grace * 5 / 8);
+        let is_isolated = !recently.is_zero()
+            && self.heard.values().all(|heard| *heard < recently)
+            && self.all(Resource::NODES).nth(1).is_some();
+        self.isolation = match self.isolation {
+            _ if is_isolated => Isolation::Ongoing,
+            Isolation::Ongoing => Isolation::Ended(uptime),
+            over => over,
+        };
+    }
+
+    pub(crate) fn isolation(&self) -> Isolation {
+        self.isolation
     }
 
     /// Whether a node has been heard by this leader.

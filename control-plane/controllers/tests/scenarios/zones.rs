@@ -27,6 +27,7 @@ fn pass(cluster: &mut Cluster, seconds: u64, speaking: &[String]) {
                 cluster.edit(&node, json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}));
             }
         }
+        cluster.world.check_isolation(at(cluster.now).uptime);
     });
 }
 
@@ -80,7 +81,9 @@ fn a_zone_without_any_ready_node_is_given_up_while_others_have_some() {
     }
     pass(&mut cluster, 5, &names);
     pass(&mut cluster, 20, &names[..1]);
-    assert_eq!(evicted(&cluster), ["on-n02", "on-n03", "on-n04", "on-n05"]);
+    assert_eq!(evicted(&cluster), ["on-n02"]);
+    pass(&mut cluster, 30, &names[..1]);
+    assert_eq!(evicted(&cluster), ["on-n03", "on-n04", "on-n05"], "the first is gone by now");
 }
 
 #[test]
@@ -93,4 +96,48 @@ fn in_a_large_zone_one_node_after_another_loses_its_pods() {
     assert_eq!(tainted(&cluster, "NoExecute"), ["n21", "n22"]);
     pass(&mut cluster, 100, &names[..20]);
     assert_eq!(tainted(&cluster, "NoExecute"), ["n21", "n22", "n23"]);
+}
+
+#[test]
+fn of_three_lost_nodes_one_loses_its_pods_every_ten_seconds() {
+    let (names, mut cluster) = nodes_with_pods(7);
+    pass(&mut cluster, 5, &names);
+    pass(&mut cluster, 14, &names[..4]);
+    assert_eq!(evicted(&cluster), ["on-n05"]);
+    pass(&mut cluster, 9, &names[..4]);
+    assert_eq!(evicted(&cluster), ["on-n05"]);
+    pass(&mut cluster, 1, &names[..4]);
+    assert_eq!(evicted(&cluster), ["on-n05", "on-n06"]);
+    pass(&mut cluster, 30, &names);
+    assert_eq!(evicted(&cluster), ["on-n05", "on-n06"], "the third was back in time");
+}
+
+#[test]
+fn a_single_lost_node_does_not_wait_for_nodes_that_were_lost_long_ago() {
+    let (names, mut cluster) = nodes_with_pods(7);
+    pass(&mut cluster, 5, &names);
+    pass(&mut cluster, 60, &names[..5]);
+    pass(&mut cluster, 14, &names[..4]);
+    assert_eq!(evicted(&cluster), ["on-n05"], "the pods of the others are gone by now");
+}
+
+#[test]
+fn pods_stay_ready_while_all_nodes_are_silent_and_until_they_had_time_to_reconnect() {
+    let (names, mut cluster) = nodes_with_pods(3);
+    for name in &names {
+        cluster.edit(&ObjectRef::new(Resource::PODS, "default", &format!("on-{name}")), running(name, "10.42.0.1"));
+    }
+    let unready = |cluster: &Cluster| {
+        let pods = cluster.all(Resource::PODS);
+        pods.iter().filter(|pod| pod["status"]["conditions"][0]["status"] != "True").count()
+    };
+    pass(&mut cluster, 5, &names);
+    pass(&mut cluster, 1, &names[..1]);
+    pass(&mut cluster, 60, &[]);
+    assert_eq!((tainted(&cluster, "NoSchedule").len(), unready(&cluster)), (3, 0));
+    pass(&mut cluster, 5, &names[..1]);
+    pass(&mut cluster, 4, &names[..2]);
+    assert_eq!(unready(&cluster), 0);
+    pass(&mut cluster, 3, &names[..2]);
+    assert_eq!(unready(&cluster), 1, "the third node is really lost");
 }
