@@ -12,6 +12,7 @@ mod pod;
 mod pod_context;
 mod probe;
 mod reference;
+mod rollout;
 mod scheduling;
 #[cfg(test)]
 mod tests;
@@ -107,14 +108,13 @@ pub(super) async fn explain(
     }
     let pods = pods::labelled(session, kinds, pods::chosen_by(kind, object)?).await?;
     // A first look at all of them tells at which one to look closely.
-    let present = pods.iter().filter(|pod| workload::is_present(object, pod));
+    let present = pods.iter().filter(|pod| workload::is_present(object, pod) || workload::waits_for(object, pod));
     let states = present.map(|pod| (pod::explain(&PodContext::alone(pod)).state, pod));
     let worst = states.reduce(|worst, next| if next.0 > worst.0 { next } else { worst });
-    let worst = match worst {
-        Some((_, pod)) => Some((print::name(pod), of_pod(session, kinds, pod, logs).await?)),
-        None => None,
-    };
-    Ok(workload::explain(object, &own, worst))
+    let Some((_, pod)) = worst else { return Ok(workload::explain(object, &own, None)) };
+    let found = of_pod(session, kinds, pod, logs).await?;
+    let of_rollout = rollout::explain(object, pod, &found);
+    Ok(of_rollout.unwrap_or_else(|| workload::explain(object, &own, Some((print::name(pod), found)))))
 }
 
 async fn of_pod(session: &Session, kinds: &Kinds, pod: &Value, logs: &mut CrashLogs) -> Result<Finding> {

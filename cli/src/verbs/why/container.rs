@@ -26,7 +26,7 @@ fn waiting(seen: &PodContext<'_>, status: &Value, waiting: &Value) -> Finding {
         "" | "ContainerCreating" | "PodInitializing" => being_made(seen, name, message),
         reason => reference::missing(seen, message).unwrap_or_else(|| {
             let why = format!("does not run: container {name} cannot be made ({reason}): {message}");
-            Finding::ill(why, format!("Correct what it names: `xebec edit {}`", seen.maker()))
+            Finding::ill(why, format!("Correct what it names: {}", seen.how_to_change(|maker| format!("edit {maker}"))))
         }),
     }
 }

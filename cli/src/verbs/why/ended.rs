@@ -79,17 +79,16 @@ fn logs(seen: &PodContext<'_>, container: &str, words: &str) -> String {
 }
 
 fn out_of_memory(seen: &PodContext<'_>, container: &str) -> (String, String) {
-    let maker = seen.maker();
+    let set =
+        |flag: &str| seen.how_to_change(|maker| format!("set resources {maker} -c {container} --{flag}=memory=…"));
     match text(seen.container(container), "/resources/limits/memory") {
         "" => (
             format!("container {container} was killed because its node ran out of memory"),
-            format!("Say how much it needs: `xebec set resources {maker} -c {container} --requests=memory=…`"),
+            format!("Say how much it needs: {}", set("requests")),
         ),
         limit => (
             format!("container {container} was killed because it used more memory than its limit of {limit}"),
-            format!(
-                "Raise the limit, or let it use less: `xebec set resources {maker} -c {container} --limits=memory=…`"
-            ),
+            format!("Raise the limit, or let it use less: {}", set("limits")),
         ),
     }
 }

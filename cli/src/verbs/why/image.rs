@@ -41,7 +41,11 @@ pub(super) fn is_cause(reason: &str) -> bool {
 /// Why the image of container `name` is not there; `waiting` is its state.
 pub(super) fn missing(seen: &PodContext<'_>, name: &str, waiting: &Value) -> Finding {
     let image = text(seen.container(name), "/image");
-    let correct = format!("Correct the name: `xebec set image {} {name}=IMAGE`", seen.maker());
+    let set = |maker: &str| format!("set image {maker} {name}=IMAGE");
+    // Images are the one thing that can be changed in a bare pod.
+    let bare = Some(seen.maker()).filter(|maker| maker.starts_with("pod/"));
+    let how = bare.map_or_else(|| seen.how_to_change(set), |pod| format!("`xebec {}`", set(&pod)));
+    let correct = format!("Correct the name: {how}");
     let because = |why: &str, todo: &str| {
         let why = format!("does not run: image {image:?} of container {name} cannot be pulled: {why}");
         Finding::ill(why, if todo.is_empty() { correct.as_str() } else { todo })

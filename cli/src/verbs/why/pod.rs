@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use super::finding::Finding;
+use super::finding::{Finding, State};
 use super::pod_context::{PodContext, condition, first_line, list, text};
-use super::{container, ended, reference, scheduling};
+use super::{claim, container, ended, reference, scheduling};
 
 /// In this order: what comes first explains what comes later.
 const QUESTIONS: [fn(&PodContext<'_>) -> Option<Finding>; 8] =
@@ -27,7 +27,9 @@ pub(super) fn explain(seen: &PodContext<'_>) -> Finding {
 
 fn going(seen: &PodContext<'_>) -> Option<Finding> {
     let since = seen.pod.pointer("/metadata/deletionTimestamp").and_then(Value::as_str)?;
-    let finalizers: Vec<&str> = list(seen.pod, "/metadata/finalizers").iter().filter_map(Value::as_str).collect();
+    let finalizers = list(seen.pod, "/metadata/finalizers").iter().filter_map(Value::as_str);
+    // The Job controller removes its own when the pod has ended.
+    let finalizers: Vec<&str> = finalizers.filter(|name| *name != "batch.kubernetes.io/job-tracking").collect();
     let name = seen.name();
     if let Some(node) = silent_node(seen) {
         let todo = format!("Bring the node back; if it is gone for good: `xebec delete pod {name} --force`");
@@ -121,7 +123,9 @@ fn patience(seen: &PodContext<'_>) -> String {
     match (own.and_then(|toleration| toleration["tolerationSeconds"].as_u64()), taint) {
         (None, _) => String::new(),
         (Some(seconds), Some(_)) => format!(" If it stays away, the pod is given up after {seconds} s"),
-        (Some(_), None) => " While most nodes of its zone are away, the pod is given up late or not at all".to_owned(),
+        (Some(_), None) => {
+            " While several nodes of its zone are away, the pod is given up late or not at all".to_owned()
+        }
     }
 }
 
@@ -143,10 +147,17 @@ fn without_node(seen: &PodContext<'_>) -> Option<Finding> {
             let todo = "Start that scheduler, or leave schedulerName out";
             Finding::ill(format!("has no node: it waits for the scheduler {scheduler}"), todo)
         }
-        _ => without_claim(seen).unwrap_or_else(|| {
+        _ => without_claim(seen).or_else(|| without_volume(seen)).unwrap_or_else(|| {
             Finding::waits("has no node yet", "Wait a moment; `xebec cluster status` shows whether there is a leader")
         }),
     })
+}
+
+/// A claim whose volume is not provisioned on the node that the scheduler has chosen.
+fn without_volume(seen: &PodContext<'_>) -> Option<Finding> {
+    let mut found = seen.claims.iter().map(|one| (text(one, "/metadata/name"), claim::explain(one, seen.events)));
+    let (name, found) = found.find(|(_, found)| found.state == State::Ill)?;
+    Some(Finding { why: format!("has no node: its claim {name} {}", found.why), ..found })
 }
 
 /// A claim of devices that is still to be made from its template.
@@ -173,7 +184,7 @@ fn blocked(seen: &PodContext<'_>) -> Option<Finding> {
         return statuses(seen).next().is_none().then(|| Finding::waits(why, "Wait a moment"));
     }
     Some(reference::missing(seen, message).unwrap_or_else(|| {
-        let todo = format!("Correct what it names: `xebec edit {}`", seen.maker());
+        let todo = format!("Correct what it names: {}", seen.how_to_change(|maker| format!("edit {maker}")));
         Finding::ill(format!("does not run: {}", first_line(message)), todo)
     }))
 }

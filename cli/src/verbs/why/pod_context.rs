@@ -51,6 +51,22 @@ impl<'a> PodContext<'a> {
         crate::verbs::pods::status(self.pod, container)
     }
 
+    /// How to change the pod's spec: by the command that `command` makes of its workload's name, where the API accepts that. The spec
+    /// of a bare pod and the template of a Job are immutable.
+    pub(super) fn how_to_change(&self, command: impl FnOnce(&str) -> String) -> String {
+        let maker = self.maker();
+        match maker.split_once('/').map_or("", |(kind, _)| kind) {
+            "deployment" | "statefulset" | "daemonset" | "replicaset" | "replicationcontroller" => {
+                format!("`xebec {}`", command(&maker))
+            }
+            "pod" | "job" => {
+                format!("change the manifest of {maker}, and create it again with `xebec replace --force -f FILE`")
+            }
+            "node" => format!("change the static pod's file on {maker}"),
+            _ => format!("`xebec edit {maker}`"),
+        }
+    }
+
     /// Where a change lasts: `deployment/web` if that makes the pod, in the end.
     pub(super) fn maker(&self) -> String {
         let owners = list(self.pod, "/metadata/ownerReferences");

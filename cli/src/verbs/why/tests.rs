@@ -246,7 +246,7 @@ fn a_node_that_is_lost() {
     check(&PodContext { node: Some(&node), ..PodContext::alone(&pod) }, &format!("is not ready: {why}"), todo);
     let waits = json!({"key": "node.kubernetes.io/unreachable", "effect": "NoExecute", "tolerationSeconds": 10});
     pod["spec"]["tolerations"] = json!([waits]);
-    let held = format!("{todo} While most nodes of its zone are away, the pod is given up late or not at all");
+    let held = format!("{todo} While several nodes of its zone are away, the pod is given up late or not at all");
     check(&PodContext { node: Some(&node), ..PodContext::alone(&pod) }, &format!("is not ready: {why}"), &held);
     node["spec"]["taints"] = json!([{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]);
     let todo = format!("{todo} If it stays away, the pod is given up after 10 s");
@@ -368,4 +368,42 @@ fn the_first_of_the_worst_is_told() {
     let all = [Finding::well("a"), Finding::ill("b", ""), Finding::waits("c", ""), Finding::ill("d", "")];
     let worst = Finding::worst(all).map(|found| (found.state, found.why));
     assert_eq!(worst, Some((State::Ill, "b".to_owned())));
+}
+
+#[test]
+fn no_command_is_advised_that_the_api_refuses() {
+    let killed = json!({"name": "app", "state": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}}});
+    for (owners, maker) in
+        [(json!([]), "pod/web-5f-x"), (json!([{"kind": "Job", "name": "j", "controller": true}]), "job/j")]
+    {
+        let unreadable = placed("Pending", waiting("CreateContainerConfigError", "runs as root"));
+        for mut pod in [placed("Failed", killed.clone()), unreadable] {
+            pod["metadata"]["ownerReferences"] = owners.clone();
+            let todo = pod::explain(&PodContext::alone(&pod)).todo;
+            let again =
+                format!("change the manifest of {maker}, and create it again with `xebec replace --force -f FILE`");
+            assert!(todo.ends_with(&again), "{todo}");
+        }
+    }
+}
+
+#[test]
+fn a_terminating_pod_explains_a_workload_that_waits_for_it() {
+    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    let set = |ready: u32| json!({"kind": "StatefulSet", "spec": {"replicas": 1}, "status": {"readyReplicas": ready}});
+    let mut recreating = deployment(1, 0, json!([]));
+    recreating["spec"]["strategy"] = json!({"type": "Recreate"});
+    let waits =
+        [set(0), set(1), recreating, deployment(1, 0, json!([]))].map(|one| workload::waits_for(&one, &terminating));
+    assert_eq!(waits, [true, false, true, false]);
+}
+
+#[test]
+fn a_pod_waits_for_a_provisioner_that_does_not_run() {
+    let pod = json!({"metadata": {"name": "a"}, "status": {"phase": "Pending"}});
+    let claims = [json!({"metadata": {"name": "data"}, "status": {"phase": "Pending"}})];
+    let said = "Waiting for a volume to be created by the external provisioner";
+    let events = [json!({"message": said, "involvedObject": {"kind": "PersistentVolumeClaim", "name": "data"}})];
+    let seen = PodContext { claims: &claims, events: &events, ..PodContext::alone(&pod) };
+    check(&seen, &format!("has no node: its claim data has no volume: {said}"), "Is that provisioner running");
 }

@@ -32,7 +32,12 @@ pub(super) fn explain(object: &Value, events: &[Value], worst: Worst<'_>) -> Fin
         (count, Some((pod, found))) if found.state != State::Well => {
             let count = count.map_or_else(
                 || "has a pod that is not well".to_owned(),
-                |(ready, wanted)| format!("has {ready} of {wanted} pods ready"),
+                |(ready, wanted)| {
+                    format!(
+                        "has {ready} of {wanted} pods ready{}",
+                        if ready < wanted { "" } else { ", but one is not well" }
+                    )
+                },
             );
             Finding { why: format!("{count}: pod {pod} {}", found.why), ..found }
         }
@@ -55,7 +60,7 @@ pub(super) fn explain(object: &Value, events: &[Value], worst: Worst<'_>) -> Fin
 }
 
 /// How many pods are ready, and how many there should be.
-fn ready(object: &Value) -> Option<(u64, u64)> {
+pub(super) fn ready(object: &Value) -> Option<(u64, u64)> {
     let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_u64);
     match text(object, "/kind") {
         "Deployment" | "ReplicaSet" | "StatefulSet" | "ReplicationController" => {
@@ -106,4 +111,16 @@ fn refused(object: &Value, events: &[Value]) -> Option<Finding> {
 pub(super) fn is_present(object: &Value, pod: &Value) -> bool {
     let is_over = Phase::of_value(pod).is_final();
     pod["metadata"]["deletionTimestamp"].is_null() && (!is_over || object["kind"] == "Job")
+}
+
+/// Whether a workload lacks pods and creates none until this terminating one is gone.
+pub(super) fn waits_for(object: &Value, pod: &Value) -> bool {
+    let never_runs_twice = match text(object, "/kind") {
+        "StatefulSet" | "DaemonSet" => true,
+        "Deployment" => text(object, "/spec/strategy/type") == "Recreate",
+        "Job" => text(object, "/spec/podReplacementPolicy") == "Failed",
+        _ => false,
+    };
+    let is_short = ready(object).is_none_or(|(ready, wanted)| ready < wanted);
+    never_runs_twice && is_short && pod["metadata"]["deletionTimestamp"].is_string()
 }
