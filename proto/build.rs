@@ -23,6 +23,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     // A test compares them with those of releases.
     let folder = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo names no OUT_DIR")?);
     std::fs::write(folder.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    let mut paths = Vec::new();
+    for file in descriptors.file.iter().filter(|file| file.package() == "xebec.v1") {
+        for service in &file.service {
+            paths.extend(service.method.iter().map(|method| format!("/xebec.v1.{}/{}", service.name(), method.name())));
+        }
+    }
+    std::fs::write(folder.join("method_paths.rs"), format!("{paths:?}"))?;
     let mut config = tonic_prost_build::Config::new();
     config.bytes(["."]).btree_map(["."]);
     // They are seldom there, and masters keep what holds them of every container.

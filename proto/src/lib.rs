@@ -42,6 +42,9 @@ pub mod v1 {
         reason = "generated; the .proto files carry the documentation"
     )]
     tonic::include_proto!("xebec.v1");
+
+    /// The HTTP paths of all methods, as `/xebec.v1.Objects/Get`.
+    pub const METHOD_PATHS: &[&str] = &include!(concat!(env!("OUT_DIR"), "/method_paths.rs"));
 }
 
 /// Between masters.

@@ -1,6 +1,7 @@
 //! `xebec cluster`: the masters, who leads them, who lags, and changing that.
 
 mod hash_check;
+mod heard_nodes;
 mod recover;
 
 use anyhow::Result;
@@ -86,6 +87,7 @@ fn overview(status: &ClusterStatusResponse) -> String {
     if let Some(newest) = status.snapshots.iter().filter(|one| !one.saved.is_empty()).max_by_key(|one| &one.saved) {
         head += &format!("Snapshot:  {} on {}\n", newest.saved, newest.master);
     }
+    head += &heard_nodes::text(&status.heard_nodes);
     let failures = status.snapshots.iter().filter(|one| !one.failure.is_empty());
     let failures = failures.map(|one| format!("ALARM:     snapshots fail on {}: {}", one.master, one.failure));
     let no_space = status.no_space.then(|| NO_SPACE.to_owned());
@@ -183,6 +185,7 @@ fn document(status: &ClusterStatusResponse) -> Value {
         "endingCertificates": status.ending_certificates,
         "authorityStage": word(status.authority_stage()),
         "snapshots": status.snapshots.iter().map(snapshot_document).collect::<Vec<_>>(),
+        "heardNodes": heard_nodes::document(&status.heard_nodes),
         "members": status.members.iter().map(member_document).collect::<Vec<_>>(),
         "manifestFaults": status.manifest_faults.iter().map(fault_document).collect::<Vec<_>>(),
     })

@@ -30,10 +30,15 @@ impl MasterClient {
 
     /// The Cluster service of the master whose API is at `host:port`.
     pub async fn cluster(&self, address: &str, timeout: Duration) -> Result<ClusterClient<Channel>, Status> {
+        self.channel(address, timeout).await.map(ClusterClient::new)
+    }
+
+    /// A connection to the master whose API is at `host:port`.
+    pub(crate) async fn channel(&self, address: &str, timeout: Duration) -> Result<Channel, Status> {
         let endpoint: Endpoint =
             address.parse().map_err(|_| Status::internal("a member's API address cannot be read"))?;
         let unreachable = |error| Status::unavailable(format!("the master at {address} cannot be reached: {error}"));
-        Ok(ClusterClient::new(dial(&endpoint, self.tls.clone(), timeout).await.map_err(unreachable)?))
+        dial(&endpoint, self.tls.clone(), timeout).await.map_err(unreachable)
     }
 
     /// What the masters at these addresses say of their cluster, as far as they answer within a second.

@@ -100,6 +100,7 @@ impl ClusterService {
             ending_certificates: 0,
             first_to_end: None,
             snapshots: vec![self.snapshots.status()],
+            heard_nodes: vec![self.certificates.nodes.heard_nodes()],
             manifest_faults: self.manifest_faults(status),
             authority_stage: Rotation::stage_of(&self.store.state()).into(),
         }

@@ -16,6 +16,7 @@ pub(super) fn complete(answer: &mut ClusterStatusResponse, others: Vec<ClusterSt
     if let Some(leader) = others.iter().find(|other| leader.as_ref() == Some(&other.answered_by)) {
         answer.members.clone_from(&leader.members);
     }
+    answer.heard_nodes.extend(others.iter().flat_map(|other| other.heard_nodes.iter().cloned()));
     answer.snapshots.extend(others.into_iter().flat_map(|other| other.snapshots));
 }
 

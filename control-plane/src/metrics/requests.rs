@@ -21,6 +21,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+use xebec_proto::v1::METHOD_PATHS;
 use xebec_store::SlowLog;
 
 use crate::authn::User;
@@ -28,7 +29,6 @@ use crate::request::{Class, Classified, RequestLine};
 
 /// From when on a request is logged as slow.
 const SLOW: Duration = Duration::from_secs(1);
-const GRPC_UNIMPLEMENTED: &str = "12";
 const GRPC_STATUS: &str = "grpc-status";
 
 /// The API server's buckets, in seconds.
@@ -179,8 +179,6 @@ fn close_grpc(
     answer: Response<Body>,
 ) -> Response<Body> {
     let code = answer.headers().get(GRPC_STATUS).and_then(|code| code.to_str().ok()).map(str::to_owned);
-    let is_served = code.as_deref() != Some(GRPC_UNIMPLEMENTED);
-    let method = if is_served { method } else { Method::default() };
     if !class.is_stream() {
         metrics.grpc_durations.get_or_create(&method).observe(took.as_secs_f64());
     }
@@ -201,8 +199,10 @@ fn kind(classified: &Classified) -> Kind {
     }
 }
 
+/// Anybody may call any path, and is refused before it is routed. So only paths of the API become labels.
 fn method(path: &str) -> Method {
-    let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
+    let served = METHOD_PATHS.iter().find(|served| **served == path);
+    let (service, method) = served.and_then(|path| path.trim_start_matches('/').split_once('/')).unwrap_or_default();
     Method { grpc_service: service.to_owned(), grpc_method: method.to_owned() }
 }
 
@@ -316,5 +316,22 @@ mod tests {
         assert!(text(&metrics).contains(&open(1)), "{}", text(&metrics));
         drop(answer);
         assert!(text(&metrics).contains(&open(0)), "{}", text(&metrics));
+    }
+
+    #[test]
+    fn only_served_grpc_methods_become_labels_whatever_the_answer() {
+        let metrics = RequestMetrics::default();
+        for code in 0..=16 {
+            for path in ["/made.Up/One", "/xebec.v1.Objects/MadeUp", "//xebec.v1.Objects/List", "/xebec.v1.Objects/Get"]
+            {
+                let answer = Response::builder().header(GRPC_STATUS, code.to_string()).body(Body::empty()).unwrap();
+                drop(account(&metrics, path, true, Class::Request).close(answer));
+            }
+        }
+        let text = text(&metrics);
+        assert!(!text.contains("made.Up") && !text.contains("MadeUp") && !text.contains("\"List\""), "{text}");
+        assert!(
+            text.contains("grpc_service=\"xebec.v1.Objects\",grpc_method=\"Get\",grpc_code=\"Unauthenticated\"} 1")
+        );
     }
 }

@@ -1,5 +1,6 @@
 //! All nodes of the cluster, as this master sees them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,10 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use xebec_api::Status;
 use xebec_api::family::Cidrs;
+use xebec_api::kinds::NODE;
 use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::node_down::Message;
-use xebec_proto::v1::{OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted};
+use xebec_proto::v1::{HeardNodes, OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted};
 
 use super::images::Images;
 use super::liveness::{HeldCertificate, Liveness, NodeLiveness, NodeReport, NodeUsageReport};
@@ -119,9 +121,42 @@ impl NodeHub {
         NodesService::new(self.shared.clone())
     }
 
-    /// What this master has heard of each node.
+    /// When each node was last heard, by this master or by another that reported it.
     pub fn liveness(&self) -> Vec<NodeLiveness> {
         self.shared.liveness.list()
+    }
+
+    /// How long ago this master itself heard a node; `None` if it never has.
+    pub(crate) fn silence(&self, node: &str) -> Option<Duration> {
+        self.shared.liveness.silence(node, Instant::now())
+    }
+
+    /// How many of the registered nodes this master hears.
+    pub(crate) fn heard_nodes(&self) -> HeardNodes {
+        let count = |nodes: usize| u32::try_from(nodes).unwrap_or(u32::MAX);
+        let nodes = self.shared.registry.cache().list(&NODE, None);
+        let late = self.shared.config.heartbeat_interval.late();
+        let heard = nodes.iter().filter(|node| self.silence(&node.object.meta().name).is_some_and(|time| time < late));
+        let master = self.shared.config.master_name.clone();
+        HeardNodes { master, heard: count(heard.count()), registered: count(nodes.len()) }
+    }
+
+    /// The registered nodes whose heartbeat is overdue at this master. What was relayed of all others is dropped.
+    pub(crate) fn overdue_nodes(&self) -> BTreeSet<String> {
+        let nodes = self.shared.registry.cache().list(&NODE, None);
+        let due = self.shared.config.heartbeat_interval.look();
+        let names = nodes.iter().map(|node| &node.object.meta().name);
+        let overdue: BTreeSet<String> =
+            names.filter(|node| self.silence(node).is_none_or(|time| time > due)).cloned().collect();
+        self.shared.liveness.retain_relayed(|node| overdue.contains(node));
+        overdue
+    }
+
+    /// Another master heard the node this long ago.
+    pub(crate) fn relay(&self, node: &str, silence: Duration) {
+        if let Some(at) = Instant::now().checked_sub(silence) {
+            self.shared.liveness.relay(node, at);
+        }
     }
 
     /// Moves when a node connects, leaves, or is heard again after a silence.

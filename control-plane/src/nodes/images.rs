@@ -25,6 +25,8 @@ const SWEEP: Duration = Duration::from_secs(1);
 /// Of a node's images so many count, and names up to this length.
 const MOST: usize = 1000;
 const LONGEST_NAME: usize = 512;
+/// Images whose download is remembered at once. Beyond that, nodes pull without waiting for each other.
+const MOST_FETCHED: usize = 16_384;
 
 /// See the module's documentation.
 #[derive(Default)]
@@ -113,7 +115,7 @@ impl Table {
             return FindImageResponse { holders: Vec::new(), fetching };
         }
         // Nobody waits for a node that gives nothing.
-        if self.by_node.contains_key(node) && image.len() <= LONGEST_NAME {
+        if self.by_node.contains_key(node) && image.len() <= LONGEST_NAME && self.fetching.len() < MOST_FETCHED {
             self.fetching.entry(image.to_owned()).or_default().insert(node.to_owned(), now);
         }
         FindImageResponse { holders: self.choose(image, node), fetching: Vec::new() }
@@ -221,5 +223,13 @@ mod tests {
         images.forget("n000", 1);
         assert!(images.find(IMAGE, "n001", Instant::now()).holders.is_empty());
         assert!(images.lock().holders.is_empty());
+    }
+
+    #[test]
+    fn names_that_a_node_asks_for_take_bounded_memory() {
+        let (mut table, now) = (Table::default(), Instant::now());
+        table.put("n1", 1, "10.0.0.1:1".parse().unwrap(), &[]);
+        (0..MOST_FETCHED + 10).for_each(|n| _ = table.find(&format!("image-{n}"), "n1", now));
+        assert_eq!(table.fetching.len(), MOST_FETCHED);
     }
 }

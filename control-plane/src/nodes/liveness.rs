@@ -27,7 +27,7 @@ const TELL_AGAIN: Duration = Duration::from_secs(60);
 pub struct NodeLiveness {
     /// The node.
     pub name: String,
-    /// When anything came from it.
+    /// When anything came from it, here or, as far as known, to another master.
     pub last_heard: Instant,
     /// Whether it has a session with this master.
     pub connected: bool,
@@ -103,6 +103,8 @@ struct Nodes {
     heard: BTreeMap<String, NodeHealth>,
     /// The network generation that each node with a session has acknowledged on it.
     applied: Applied,
+    /// When other masters last heard nodes that this one does not hear. Only the leader asks them.
+    relayed: BTreeMap<String, Instant>,
 }
 
 /// All nodes that this master has ever heard.
@@ -220,12 +222,37 @@ impl Liveness {
     }
 
     pub(super) fn list(&self) -> Vec<NodeLiveness> {
-        let liveness = |(name, heard): (&String, &NodeHealth)| NodeLiveness {
+        let nodes = self.lock();
+        let direct = nodes.heard.iter().map(|(name, heard)| NodeLiveness {
             name: name.clone(),
-            last_heard: heard.last,
+            last_heard: nodes.relayed.get(name).map_or(heard.last, |relayed| heard.last.max(*relayed)),
             connected: heard.session.is_some(),
-        };
-        self.lock().heard.iter().map(liveness).collect()
+        });
+        let indirect = nodes.relayed.iter().filter(|(name, _)| !nodes.heard.contains_key(*name));
+        let indirect =
+            indirect.map(|(name, at)| NodeLiveness { name: name.clone(), last_heard: *at, connected: false });
+        direct.chain(indirect).collect()
+    }
+
+    /// How long ago this master itself heard the node.
+    pub(super) fn silence(&self, node: &str, now: Instant) -> Option<Duration> {
+        self.lock().heard.get(node).map(|heard| now.saturating_duration_since(heard.last))
+    }
+
+    /// Another master heard the node at this moment.
+    pub(super) fn relay(&self, node: &str, at: Instant) {
+        let mut nodes = self.lock();
+        let before = nodes.relayed.get(node).copied();
+        nodes.relayed.insert(node.to_owned(), before.map_or(at, |before| before.max(at)));
+        drop(nodes);
+        if before.is_none_or(|before| at.saturating_duration_since(before) > self.interval.late()) {
+            self.wake();
+        }
+    }
+
+    /// Drops what other masters reported of all nodes but these.
+    pub(super) fn retain_relayed(&self, keeps: impl Fn(&str) -> bool) {
+        self.lock().relayed.retain(|node, _| keeps(node));
     }
 
     pub(super) fn usage(&self, now: Instant) -> Vec<NodeUsageReport> {
@@ -388,5 +415,19 @@ mod tests {
         assert_eq!(told, [true, false, true, false, false, true, true]);
         liveness.connected("n1", 2, start);
         assert!(is_to_hear(false, 64), "this session has heard nothing");
+    }
+
+    #[tokio::test]
+    async fn a_node_was_last_heard_when_any_master_last_heard_it() {
+        let (liveness, start) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
+        liveness.connected("n1", 1, start);
+        for (node, second) in [("n1", 5), ("n1", 3), ("n2", 2)] {
+            liveness.relay(node, seconds(start, second));
+        }
+        let heard = || liveness.list().iter().map(|node| (node.last_heard - start).as_secs()).collect::<Vec<_>>();
+        assert_eq!(heard(), [5, 2]);
+        assert_eq!(liveness.silence("n1", seconds(start, 6)), Some(Duration::from_secs(6)), "it is not relayed again");
+        liveness.retain_relayed(|node| node == "n1");
+        assert_eq!(heard(), [5]);
     }
 }

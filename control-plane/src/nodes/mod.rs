@@ -1,7 +1,8 @@
 //! The masters' side of the node agents' sessions.
 //!
 //! Every agent keeps a session with every master. Each master hears all heartbeats and so knows by itself which nodes live;
-//! the one that an agent has subscribed to sends it its work and writes its reports. Nothing per event grows with the number
+//! the leader also asks the others about nodes that it does not hear (`server/liveness_relay.rs`). The master that an agent has subscribed to
+//! sends it its work and writes its reports. Nothing per event grows with the number
 //! of all pods: what is to be sent is kept per node.
 //!
 //! Sessions share the port with the requests of users, but not their threads (`server/node_threads.rs`): however busy those are, heartbeats

@@ -44,7 +44,7 @@ impl Class {
 
 /// What a request of somebody is counted as; `line` is absent for gRPC.
 pub(crate) fn classify(line: Option<&RequestLine>, uri: &Uri) -> Class {
-    if line.is_none() && uri.path() == "/xebec.v1.Nodes/Session" {
+    if line.is_none() && ["/xebec.v1.Nodes/Session", "/xebec.v1.Liveness/Relay"].contains(&uri.path()) {
         return Class::Session;
     }
     let is_stream = line.map_or_else(|| is_grpc_stream(uri), RequestLine::is_stream);

@@ -1,6 +1,6 @@
 //! Where a request came from.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// Where a request came from; the listener hangs it on each.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +15,14 @@ impl RemoteAddress {
     /// It.
     pub fn ip(self) -> IpAddr {
         self.0
+    }
+
+    /// What limits per client are counted by: the address, or for IPv6 its /64, which one host may have to itself.
+    pub(crate) fn network(self) -> IpAddr {
+        match self.0 {
+            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+            address @ IpAddr::V4(_) => address,
+        }
     }
 }
 

@@ -16,6 +16,11 @@ pub const MANIFESTS: &str = "system:manifests";
 /// Who asks servers of metrics for autoscalers.
 pub const AUTOSCALER: &str = "system:serviceaccount:kube-system:horizontal-pod-autoscaler";
 
+/// The namespace of a ServiceAccount, from its user name. Whoever may write there can make any number of such names.
+pub(crate) fn account_namespace(user_name: &str) -> Option<&str> {
+    Some(user_name.strip_prefix("system:serviceaccount:")?.split_once(':')?.0)
+}
+
 /// An authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct User {

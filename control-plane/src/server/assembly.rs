@@ -18,6 +18,7 @@ use xebec_controllers::Settings;
 use xebec_proto::v1::UsageWanted;
 use xebec_proto::v1::bootstrap_server::BootstrapServer;
 use xebec_proto::v1::cluster_server::ClusterServer;
+use xebec_proto::v1::liveness_server::LivenessServer;
 use xebec_proto::v1::nodes_server::NodesServer;
 use xebec_proto::v1::objects_server::ObjectsServer;
 use xebec_store::Store;
@@ -31,6 +32,7 @@ use super::health::{Health, Task, Tasks};
 use super::health_pages::HealthPages;
 use super::in_flight::InFlight;
 use super::leader_objects::LeaderObjects;
+use super::liveness_relay::{LivenessRelay, LivenessService};
 use super::master_addresses::MasterAddresses;
 use super::master_file::MasterFile;
 use super::reading::Readers;
@@ -124,6 +126,7 @@ impl Assembly<'_> {
         let hub = self.hub(&registry);
         let nodes: Arc<dyn NodeStreams> = Arc::new(hub.clone());
         dialler.reach_nodes_by(&nodes);
+        tasks.spawn(LivenessRelay::new(self.store, &hub, self.client).run(shutdown.clone()));
         let trust_distributor = TrustDistributor::new(hub.clone(), self.settings(), &self.pki.authorities());
         let mut watched = Tasks::new();
         let default_objects = tasks.spawn(self.leader_objects(&registry, &trust_distributor).run(shutdown.clone()));
@@ -380,6 +383,7 @@ impl Assembly<'_> {
         };
         let routes = Routes::new(BootstrapServer::new(bootstrap).max_decoding_message_size(MAX_JOIN_REQUEST))
             .add_service(ClusterServer::new(cluster))
+            .add_service(LivenessServer::new(LivenessService::new(self.store, hub, authorizer)))
             .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
             .add_service(ObjectsServer::new(objects));
         cluster_id::named(routes.into_axum_router(), &self.file.cluster_id)

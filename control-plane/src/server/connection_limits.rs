@@ -1,47 +1,106 @@
 //! Limits of connections: nobody's connections keep others out.
 //!
-//! Connections are bounded, and a place among them is worth having. So callers without a name have half of the places together, and
-//! the one of them that came first gives way to the next; who has a name says it within milliseconds, by certificate or with a request's
-//! token. A name has a quarter of the places.
+//! | who | limit | beyond it |
+//! | --- | --- | --- |
+//! | anonymous callers together | half, or what the others leave | the oldest of the address with the most is closed |
+//! | one name | a quarter | the new one is refused |
+//! | authenticated callers together | 15/16 | the newest of the tenant with the most is closed, unless that is the caller's own |
+//!
+//! Every connection begins as anonymous, and has a name within milliseconds, by certificate or with a request's token. A tenant is a user,
+//! or all ServiceAccounts and pods of a namespace. So a node or an administrator finds a place however many names somebody else has.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio_util::sync::CancellationToken;
+
+use crate::request::user::account_namespace;
 
 /// All who are connected.
 pub(super) struct ConnectionLimits {
     most_nameless: usize,
     most_of_one: usize,
+    most_named: usize,
+    /// Less than the listener accepts, so that there is room while evicted connections close.
+    most: usize,
     inner: Mutex<Inner>,
 }
 
 #[derive(Default)]
 struct Inner {
     next: u64,
-    /// In the order in which they came.
-    nameless: BTreeMap<u64, CancellationToken>,
+    nameless: Groups<Option<IpAddr>>,
+    tenants: Groups<String>,
     named: HashMap<String, usize>,
+}
+
+/// Connections by who holds them, each with the token that closes it.
+#[derive(Default)]
+struct Groups<K> {
+    members: BTreeMap<K, BTreeMap<u64, CancellationToken>>,
+    by_size: BTreeSet<(usize, K)>,
+    total: usize,
+}
+
+impl<K: Ord + Clone> Groups<K> {
+    fn edit(&mut self, key: &K, change: impl FnOnce(&mut BTreeMap<u64, CancellationToken>)) {
+        let mut members = self.members.remove(key).unwrap_or_default();
+        self.by_size.remove(&(members.len(), key.clone()));
+        self.total -= members.len();
+        change(&mut members);
+        self.total += members.len();
+        if !members.is_empty() {
+            self.by_size.insert((members.len(), key.clone()));
+            self.members.insert(key.clone(), members);
+        }
+    }
+
+    fn size_of(&self, key: &K) -> usize {
+        self.members.get(key).map_or(0, BTreeMap::len)
+    }
+
+    fn largest_size(&self) -> usize {
+        self.by_size.last().map_or(0, |(size, _)| *size)
+    }
+
+    /// Closes the connection that `take` removes from the largest group.
+    fn evict(&mut self, take: impl FnOnce(&mut BTreeMap<u64, CancellationToken>) -> Option<(u64, CancellationToken)>) {
+        if let Some((_, key)) = self.by_size.last().cloned() {
+            self.edit(&key, |members| take(members).into_iter().for_each(|(_, evicted)| evicted.cancel()));
+        }
+    }
 }
 
 impl ConnectionLimits {
     /// For so many connections.
     pub(super) fn new(connections: usize) -> Arc<Self> {
-        let (most_nameless, most_of_one) = ((connections / 2).max(1), (connections / 4).max(1));
-        Arc::new(Self { most_nameless, most_of_one, inner: Mutex::default() })
+        Arc::new(Self {
+            most_nameless: (connections / 2).max(1),
+            most_of_one: (connections / 4).max(1),
+            most_named: connections - connections / 16,
+            most: connections - connections / 32,
+            inner: Mutex::default(),
+        })
     }
 
-    /// A connection of somebody whom we do not know yet.
-    pub(super) fn enter(self: &Arc<Self>) -> ConnectionSlot {
-        let gives_way = CancellationToken::new();
+    /// A connection of somebody whom we do not know yet, from this address or IPv6 network.
+    pub(super) fn enter_from(self: &Arc<Self>, from: Option<IpAddr>) -> ConnectionSlot {
+        let evicted = CancellationToken::new();
         let mut inner = self.inner();
         let id = inner.next;
         inner.next += 1;
-        inner.nameless.insert(id, gives_way.clone());
-        if inner.nameless.len() > self.most_nameless {
-            inner.nameless.pop_first().into_iter().for_each(|(_, first)| first.cancel());
+        if inner.nameless.total >= self.most_nameless.min(self.most.saturating_sub(inner.tenants.total)) {
+            inner.nameless.evict(BTreeMap::pop_first);
         }
-        ConnectionSlot(NamedCaller { limits: self.clone(), id, name: Arc::default(), gives_way })
+        inner.nameless.edit(&from, |members| _ = members.insert(id, evicted.clone()));
+        let gives_way = evicted.child_token();
+        ConnectionSlot(NamedCaller { limits: self.clone(), id, from, name: Arc::default(), evicted, gives_way })
+    }
+
+    #[cfg(test)]
+    pub(super) fn enter(self: &Arc<Self>) -> ConnectionSlot {
+        self.enter_from(None)
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -49,13 +108,22 @@ impl ConnectionLimits {
     }
 }
 
+fn tenant(name: &str) -> String {
+    account_namespace(name).map_or_else(|| format!("user {name}"), |namespace| format!("namespace {namespace}"))
+}
+
 /// The slot of one connection, until it is dropped.
 pub(super) struct ConnectionSlot(NamedCaller);
 
 impl ConnectionSlot {
-    /// Ends when the connection must make room for another.
+    /// Ends when the connection is refused or evicted.
     pub(super) fn gives_way(&self) -> CancellationToken {
         self.0.gives_way.clone()
+    }
+
+    /// Ends when another connection has taken its place, so that it must close at once.
+    pub(super) fn evicted(&self) -> CancellationToken {
+        self.0.evicted.clone()
     }
 
     /// What tells that the caller is somebody, once that is known.
@@ -66,11 +134,12 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let NamedCaller { limits, id, name, .. } = &self.0;
+        let NamedCaller { limits, id, from, name, .. } = &self.0;
         let mut inner = limits.inner();
-        inner.nameless.remove(id);
+        inner.nameless.edit(from, |members| _ = members.remove(id));
         // A request that outlives its connection takes no place any more.
         let name = name.get_or_init(String::new);
+        inner.tenants.edit(&tenant(name), |members| _ = members.remove(id));
         let left = inner.named.get_mut(name).map(|count| {
             *count -= 1;
             *count
@@ -86,7 +155,9 @@ impl Drop for ConnectionSlot {
 pub(super) struct NamedCaller {
     limits: Arc<ConnectionLimits>,
     id: u64,
+    from: Option<IpAddr>,
     name: Arc<OnceLock<String>>,
+    evicted: CancellationToken,
     gives_way: CancellationToken,
 }
 
@@ -102,13 +173,20 @@ impl NamedCaller {
         if self.is_set() {
             return true;
         }
-        let count = inner.named.entry(name.to_owned()).or_default();
-        if *count >= self.limits.most_of_one {
+        let tenant = tenant(name);
+        let is_full = inner.tenants.total >= self.limits.most_named;
+        let has_its_share = is_full && inner.tenants.size_of(&tenant) + 1 >= inner.tenants.largest_size();
+        if has_its_share || inner.named.get(name).is_some_and(|count| *count >= self.limits.most_of_one) {
             self.gives_way.cancel();
             return false;
         }
-        *count += 1;
-        inner.nameless.remove(&self.id);
+        if is_full {
+            // A node's oldest connection carries its heartbeats.
+            inner.tenants.evict(BTreeMap::pop_last);
+        }
+        *inner.named.entry(name.to_owned()).or_default() += 1;
+        inner.nameless.edit(&self.from, |members| _ = members.remove(&self.id));
+        inner.tenants.edit(&tenant, |members| _ = members.insert(self.id, self.evicted.clone()));
         self.name.get_or_init(|| name.to_owned());
         true
     }
@@ -157,7 +235,7 @@ mod tests {
         assert!(late.take_name("jane"), "a request that is answered when its connection has ended");
         assert!(enter("jane").is_some());
         let inner = limits.inner();
-        assert!(inner.nameless.is_empty() && inner.named.len() == 1);
+        assert!(inner.nameless.members.is_empty() && inner.tenants.total == 1 && inner.named.len() == 1);
     }
 
     #[test]
@@ -168,5 +246,26 @@ mod tests {
         assert_eq!(limits.inner().named, HashMap::from([("jane".to_owned(), 1)]));
         drop(slot);
         assert!(limits.inner().named.is_empty());
+    }
+
+    #[test]
+    fn a_namespace_with_many_accounts_keeps_no_node_out() {
+        let limits = ConnectionLimits::new(64);
+        let enter = |name: &str| Some(limits.enter()).filter(|slot| slot.named_caller().take_name(name));
+        let pods: Vec<_> = (0..100).filter_map(|n| enter(&format!("system:serviceaccount:shop:a{n}"))).collect();
+        assert_eq!(pods.len(), 60, "the listener has places left for handshakes");
+        let nodes: Vec<_> = (0..10).filter_map(|n| enter(&format!("system:node:n{n}"))).collect();
+        let evicted = |slots: &[ConnectionSlot]| slots.iter().filter(|slot| slot.evicted().is_cancelled()).count();
+        assert_eq!((nodes.len(), evicted(&nodes), evicted(&pods)), (10, 0, 10));
+    }
+
+    #[test]
+    fn a_flood_from_one_address_closes_no_handshake_from_another() {
+        let limits = ConnectionLimits::new(8);
+        let from = |host: u8| limits.enter_from(Some(IpAddr::from([10, 0, 0, host])));
+        let node = from(1);
+        let flood: Vec<_> = (0..20).map(|_| from(2)).collect();
+        assert!(!node.gives_way().is_cancelled());
+        assert_eq!(flood.iter().filter(|slot| !slot.gives_way().is_cancelled()).count(), 3);
     }
 }

@@ -1,8 +1,8 @@
 //! What is under way, counted: who is above a bound is told to come back.
 //!
 //! Short requests go through fair queuing ([`crate::fairness`]). Streams (watches, logs, exec) are counted apart, so that a thousand
-//! watches do not keep a write out, and by user, so that nobody has them all. So are the sessions of nodes: a node that watches kept out
-//! would be taken for lost. Joiners, who have no name yet, are counted apart too, so that strangers keep nobody out but each other; probes
+//! watches do not keep a write out, and by user and namespace, so that nobody has them all. So are the sessions of nodes: a node that watches kept out
+//! would be taken for lost. Joiners, who have no name yet, are counted apart too, and by their address; probes
 //! are not counted, because a master that is busy is not broken. A permit is held until the answer's body has been sent.
 
 use std::collections::BTreeMap;
@@ -12,17 +12,23 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::fairness::Seat;
 use crate::request::Class;
+use crate::request::user::account_namespace;
 
 /// Joiners at once: more than ever start together, and no load for anybody.
 const MAX_JOINERS: usize = 64;
 /// One user's part of the streams.
 const USERS_PART: usize = 4;
+/// The part of one namespace's ServiceAccounts together, of which a tenant can make any number.
+const NAMESPACES_PART: usize = 2;
+/// The part that ServiceAccounts outside `kube-system` leave to everybody else.
+const RESERVED_PART: usize = 8;
+
 /// Counts what is under way.
 #[derive(Clone)]
 pub struct InFlight {
     streams: Streams,
     sessions: Streams,
-    joiners: Arc<Semaphore>,
+    joiners: Streams,
 }
 
 /// Streams of one kind.
@@ -30,22 +36,32 @@ pub struct InFlight {
 struct Streams {
     all: Arc<Semaphore>,
     by_user: Arc<ByUser>,
+    by_namespace: Arc<ByUser>,
+    of_accounts: Arc<ByUser>,
 }
 
 impl Streams {
-    fn new(most: usize) -> Self {
-        let by_user = ByUser { most: most.div_ceil(USERS_PART), open: Mutex::default() };
-        Self { all: Arc::new(Semaphore::new(most)), by_user: Arc::new(by_user) }
+    fn new(most: usize, most_of_one: usize) -> Self {
+        let share = |most| Arc::new(ByUser { most, open: Mutex::default() });
+        Self {
+            all: Arc::new(Semaphore::new(most)),
+            by_user: share(most_of_one),
+            by_namespace: share(most.div_ceil(NAMESPACES_PART)),
+            of_accounts: share(most - most / RESERVED_PART),
+        }
     }
 
     fn enter(&self, user: &str) -> Option<Permit> {
-        let of_user = self.by_user.enter(user)?;
+        let mut parts = vec![self.by_user.enter(user)?];
+        if let Some(namespace) = account_namespace(user).filter(|namespace| *namespace != "kube-system") {
+            parts.extend([self.by_namespace.enter(namespace)?, self.of_accounts.enter("")?]);
+        }
         let held = self.all.clone().try_acquire_owned().ok()?;
-        Some(Permit { _held: Some(held), _of_user: Some(of_user), seat: None })
+        Some(Permit { _held: Some(held), _parts: parts, seat: None })
     }
 }
 
-/// Streams by user.
+/// Streams by user, or by a group of users.
 struct ByUser {
     most: usize,
     open: Mutex<BTreeMap<String, usize>>,
@@ -55,7 +71,7 @@ struct ByUser {
 #[derive(Default)]
 pub struct Permit {
     _held: Option<OwnedSemaphorePermit>,
-    _of_user: Option<UsersPart>,
+    _parts: Vec<UsersPart>,
     seat: Option<Seat>,
 }
 
@@ -106,22 +122,20 @@ impl InFlight {
     /// With so many streams at most, of which one user may have a quarter, and as many sessions of nodes.
     pub fn new(max_streams: usize) -> Self {
         Self {
-            streams: Streams::new(max_streams),
-            sessions: Streams::new(max_streams),
-            joiners: Arc::new(Semaphore::new(MAX_JOINERS)),
+            streams: Streams::new(max_streams, max_streams.div_ceil(USERS_PART)),
+            sessions: Streams::new(max_streams, max_streams.div_ceil(USERS_PART)),
+            joiners: Streams::new(MAX_JOINERS, MAX_JOINERS / 2),
         }
     }
 
-    /// The right of this user to be under way, unless there are too many already. A request needs a seat beside it.
+    /// The right of this user to be under way, unless there are too many already. A request needs a seat beside it. For a
+    /// joiner, `user` is its address.
     pub fn enter(&self, class: Class, user: &str) -> Option<Permit> {
         match class {
             Class::Request | Class::Probe => Some(Permit::default()),
             Class::Stream => self.streams.enter(user),
             Class::Session => self.sessions.enter(user),
-            Class::Join => {
-                let held = self.joiners.clone().try_acquire_owned().ok()?;
-                Some(Permit { _held: Some(held), ..Permit::default() })
-            }
+            Class::Join => self.joiners.enter(user),
         }
     }
 }
@@ -141,5 +155,25 @@ mod tests {
         let others: Vec<Permit> = (0..20).filter_map(|i| limits.enter(Class::Stream, &format!("u{i}"))).collect();
         assert_eq!(others.len() + janes.len(), 8, "and there are no more than all");
         assert!(limits.enter(Class::Session, "system:node:n1").is_some(), "they keep no node out");
+    }
+
+    #[test]
+    fn service_accounts_leave_streams_to_other_namespaces_and_to_nodes() {
+        let limits = InFlight::new(16);
+        let open = |namespace: &str| -> Vec<Permit> {
+            (0..20)
+                .filter_map(|n| limits.enter(Class::Stream, &format!("system:serviceaccount:{namespace}:a{n}")))
+                .collect()
+        };
+        let held = ["a", "b", "c"].map(open);
+        assert_eq!(held.each_ref().map(Vec::len), [8, 6, 0]);
+        assert!(limits.enter(Class::Stream, "system:node:n1").is_some());
+    }
+
+    #[test]
+    fn one_address_cannot_keep_others_from_joining() {
+        let limits = InFlight::new(8);
+        let _held: Vec<Permit> = std::iter::from_fn(|| limits.enter(Class::Join, "10.0.0.1")).collect();
+        assert!(limits.enter(Class::Join, "10.0.0.2").is_some());
     }
 }

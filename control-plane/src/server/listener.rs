@@ -102,12 +102,14 @@ impl Listener {
                 tracing::debug!(%from, "too many connections: closed");
                 continue;
             };
-            let slot = limits.enter();
+            let slot = limits.enter_from(Some(RemoteAddress::of(from).network()));
+            let evicted = slot.evicted();
             let acceptor = TlsAcceptor::from(self.tls.borrow().clone());
             let connection = Connection { acceptor, handler: self.handler.clone(), from, slot };
             let (threads, shutdown) = (self.node_threads.clone(), shutdown.clone());
             tasks.spawn(async move {
-                connection.serve(tcp, &threads, shutdown).await;
+                // No time to drain: a flood of connections that are slow to close would use up the permits.
+                evicted.run_until_cancelled(Box::pin(connection.serve(tcp, &threads, shutdown))).await;
                 drop(permit);
             });
         }

@@ -22,6 +22,7 @@ pub mod in_flight;
 mod ipv6;
 mod leader_objects;
 pub mod listener;
+mod liveness_relay;
 pub mod master;
 mod master_addresses;
 pub mod master_file;

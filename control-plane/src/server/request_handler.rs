@@ -21,7 +21,7 @@ use crate::audit::Auditor;
 use crate::authn::{Authenticator, Impersonator, User};
 use crate::fairness::{Classification, Fairness};
 use crate::metrics::RequestMetrics;
-use crate::request::{Class, RequestInfo, RequestLine, classify};
+use crate::request::{Class, RemoteAddress, RequestInfo, RequestLine, classify};
 
 /// What anybody may call, whatever roles there are.
 const OPEN_PATHS: [&str; 4] = ["/healthz", "/livez", "/readyz", "/version"];
@@ -80,9 +80,11 @@ impl FlowControl {
         &self,
         class: Class,
         user: Option<&User>,
+        from: Option<RemoteAddress>,
         info: &RequestInfo,
     ) -> Result<FlowPermit, (Status, Classification)> {
-        let name = user.map_or("", |user| user.name.as_str());
+        let address = from.filter(|_| user.is_none()).map(|from| from.network().to_string()).unwrap_or_default();
+        let name = user.map_or(address.as_str(), |user| user.name.as_str());
         let too_many = || Status::too_many_requests("too many requests are under way", RETRY_AFTER);
         let Some(permit) = self.in_flight.enter(class, name) else {
             return Err((too_many(), Classification::default()));
@@ -162,7 +164,8 @@ impl RequestHandler {
             request.extensions_mut().insert(anonymous);
         }
         let user = request.extensions().get::<Arc<User>>().cloned();
-        let turn = match self.flow_control.enter(class, user.as_deref(), info).await {
+        let from = request.extensions().get::<RemoteAddress>().copied();
+        let turn = match self.flow_control.enter(class, user.as_deref(), from, info).await {
             Ok(turn) => turn,
             Err((status, by)) => return classified(refuse(is_grpc, &status), &by),
         };

@@ -10,6 +10,7 @@ mod contract;
 mod fake_node;
 mod floods;
 mod joining;
+mod liveness;
 mod manifests;
 mod operations;
 mod proxy;
