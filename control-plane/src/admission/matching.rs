@@ -123,6 +123,11 @@ impl Criteria {
         taken.then_some(shown)
     }
 
+    /// Whether any request about a resource of this name could match, in whatever group and version.
+    pub(crate) fn may_match(&self, plural: &str) -> bool {
+        self.rules.iter().flat_map(|rule| &rule.resources).any(|(resource, _)| resource == "*" || resource == plural)
+    }
+
     /// The version of the object that one of the rules names.
     fn find(&self, rules: &[Rule], subject: &Subject<'_>) -> Option<&'static Kind> {
         if rules.iter().any(|rule| rule.matches(subject, subject.kind)) {

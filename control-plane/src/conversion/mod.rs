@@ -30,7 +30,7 @@ const QUESTION: usize = 2 * MAX_BYTES;
 /// The most bytes of an answer.
 const ANSWER: usize = 4 * QUESTION;
 /// How long one question may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const CONVERSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Clients that are kept. There is one for each definition that names a webhook, and for each that it named before.
 const CLIENTS: usize = 1_024;
 
@@ -145,7 +145,7 @@ impl Conversions {
         let version = spoken(offered);
         let (uid, api_version) = (self.environment.uid(), wanted.api_version());
         let question = review::request(sent, &api_version, version, &uid);
-        let until = deadline.min(Instant::now() + PATIENCE);
+        let until = deadline.min(Instant::now() + CONVERSION_TIMEOUT);
         let answer = client.ask(&question, ANSWER, until).await.map_err(|error| client.tell(&error))?;
         review::converted(sent, &answer, &api_version, version, &uid)
     }

@@ -30,9 +30,10 @@ use crate::audit::Subject;
 use crate::authn::User;
 use crate::nodes::NodeStreams;
 use crate::registry::{Registry, RequestContext};
+use crate::request::LONGEST_WRITE;
 use about::About;
 
-/// How long a request may take, streams apart.
+/// How long a request may take, streams and admission webhooks apart.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A stream of answers.
@@ -60,7 +61,10 @@ fn context_of<T: About>(request: &Request<T>) -> Result<RequestContext, Status> 
 /// On whose behalf a request comes.
 fn context<T>(request: &Request<T>) -> Result<RequestContext, Status> {
     let user = request.extensions().get::<Arc<User>>().cloned().ok_or_else(Status::unauthorized)?;
-    Ok(RequestContext::new(user, Instant::now() + REQUEST_TIMEOUT).noting(request.extensions().get()))
+    let now = Instant::now();
+    Ok(RequestContext::new(user, now + REQUEST_TIMEOUT)
+        .limited_to(now + LONGEST_WRITE)
+        .noting(request.extensions().get()))
 }
 
 /// A refusal as gRPC carries it.

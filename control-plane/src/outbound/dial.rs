@@ -101,8 +101,10 @@ impl Dialler {
         };
         let first = usize::try_from(self.environment.pick(places.len() as u64)).unwrap_or_default();
         let mut failure = DialError::NoEndpoints(service.named());
-        for place in places.iter().cycle().skip(first).take(places.len().min(TRIES)) {
-            let until = deadline.min(Instant::now() + ATTEMPT);
+        let tries = places.len().min(TRIES);
+        for (tried, place) in places.iter().cycle().skip(first).take(tries).enumerate() {
+            let now = Instant::now();
+            let until = now + attempt_time(deadline.saturating_duration_since(now), tried + 1 == tries);
             match self.place(&service.namespace, place, until).await {
                 Ok(connection) => return Ok(connection),
                 Err(error) => failure = error,
@@ -256,5 +258,23 @@ async fn tcp(
         }
         Ok(Err(cause)) => Err(DialError::Network { place, cause }),
         Err(_) => Err(DialError::TimedOut(place)),
+    }
+}
+
+/// How long one endpoint is tried when so much time is left. One that is silent must leave time for the next, whatever the deadline.
+fn attempt_time(left: Duration, is_last: bool) -> Duration {
+    ATTEMPT.min(if is_last { left } else { left / 2 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_endpoint_leaves_time_for_the_next() {
+        let seconds = Duration::from_secs;
+        assert_eq!(attempt_time(seconds(4), false), seconds(2));
+        assert_eq!(attempt_time(seconds(4), true), seconds(4));
+        assert_eq!(attempt_time(seconds(30), false), ATTEMPT);
     }
 }

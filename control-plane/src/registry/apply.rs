@@ -44,6 +44,7 @@ impl Registry {
         }
         options.check_applier()?;
         self.authorize(cx, "patch", target)?;
+        let cx = &self.with_webhook_time(cx, target.kind);
         let config = checked(target, &configuration.body)?;
         // Ownership is kept in the version that is stored, so that all versions share it.
         let config = self.parts.conversions.stored(target.kind, config, cx.deadline).await?;

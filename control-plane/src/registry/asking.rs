@@ -1,15 +1,17 @@
 //! Policies and webhooks, asked at the places of a write where Kubernetes asks them.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use xebec_api::{Status, Subresource, schema};
+use xebec_api::{Kind, Status, Subresource, schema};
 
 use super::pipeline::WriteContext;
 use super::{DeleteOptions, Propagation, Registry, RequestContext, Target, WriteOptions, decode};
 use crate::admission::Operation;
 use crate::admission::policies::PolicyRound;
 use crate::admission::webhooks::{Question, Round, Settle, View, write_options};
+use crate::conversion::CONVERSION_TIMEOUT;
 
 /// The group, the version and the kind of what a call carries.
 pub(super) type GroupVersionKind = (&'static str, &'static str, &'static str);
@@ -40,6 +42,13 @@ impl Rounds {
 }
 
 impl Registry {
+    /// The context for a write of this kind, whose deadline outlasts the webhooks that it may call. With a shorter one, a webhook that
+    /// hangs would fail the write whatever its failure policy, and a slow one would never be waited for.
+    pub(super) fn with_webhook_time(&self, cx: &RequestContext, kind: &Kind) -> RequestContext {
+        let conversion = if kind.conversion_webhook().is_some() { CONVERSION_TIMEOUT } else { Duration::ZERO };
+        cx.extended_by(self.parts.webhooks.longest_wait(kind) + conversion)
+    }
+
     /// Lets policies, and then mutating webhooks, change the object. Plugins run again when one has.
     pub(super) async fn ask_mutating(
         &self,

@@ -26,6 +26,7 @@ impl Registry {
         options: &WriteOptions,
     ) -> Result<Stored, Status> {
         Self::check_subresource(target)?;
+        let cx = &self.with_webhook_time(cx, target.kind);
         match target.subresource {
             None => self.create_object(cx, target, body, options).await,
             Some(Subresource::Binding) => self.bind(cx, target, body, options).await,

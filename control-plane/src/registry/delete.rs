@@ -29,6 +29,7 @@ impl Registry {
             return Err(Status::method_not_supported(target.kind, "delete"));
         }
         self.authorize(cx, "delete", target)?;
+        let cx = &self.with_webhook_time(cx, target.kind);
         Ok(match self.remove(cx, target, options).await? {
             DeleteOutcome::Removed(stored) => {
                 DeleteOutcome::Removed(self.last_seen(target.kind, stored, cx.deadline).await)

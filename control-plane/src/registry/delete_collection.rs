@@ -52,6 +52,7 @@ impl Registry {
         options: &DeleteOptions,
     ) -> Result<DeletedMany, Status> {
         self.authorize_scope(cx, "deletecollection", scope, &list.fields)?;
+        let cx = &self.with_webhook_time(cx, scope.kind);
         let mut page = ListOptions { limit: PAGE, ..list.clone() };
         let mut tally = Tally { count: 0, shown: Some(Vec::new()), bytes: 0 };
         loop {

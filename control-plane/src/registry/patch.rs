@@ -24,6 +24,7 @@ impl Registry {
         }
         options.check_manager("PatchOptions")?;
         self.authorize(cx, "patch", target)?;
+        let cx = &self.with_webhook_time(cx, target.kind);
         self.edit(cx, target, options, &|old| xebec_api::patch::apply(target.kind, patch.kind, old, &patch.body)).await
     }
 

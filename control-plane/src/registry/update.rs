@@ -40,6 +40,7 @@ impl Registry {
         }
         options.check_manager("UpdateOptions")?;
         self.authorize(cx, "update", target)?;
+        let cx = &self.with_webhook_time(cx, target.kind);
         // Only of an object that is there: who means one that is not hears that first.
         let replace = |_: &Value| {
             target.subresource.is_none().then(|| decode::check_version(target, &body)).transpose()?;

@@ -11,6 +11,7 @@ pub(crate) mod options;
 pub(crate) mod path;
 pub(crate) mod query;
 mod remote_address;
+mod stalled;
 mod target;
 pub mod user;
 mod warnings;
@@ -29,6 +30,8 @@ pub use options::{
 };
 pub(crate) use path::percent_decode;
 pub use remote_address::RemoteAddress;
+pub(crate) use stalled::{STALLED_AFTER, StalledWrites};
+pub(crate) use target::LONGEST_WRITE;
 pub use target::{RequestContext, Scope, Target};
 pub use user::User;
 pub use warnings::Warnings;

@@ -6,28 +6,53 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xebec_api::{Kind, Subresource};
 
-use super::{Annotations, User, Warnings};
+use super::{Annotations, StalledWrites, User, Warnings};
 
 /// How long a write of the masters' own may take.
 const OWN_WRITE: Duration = Duration::from_secs(5);
+
+/// How long a client's write may take with all its webhooks. With the wait in a priority level's queue it fits into [`super::Class::patience`].
+pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(60);
 
 /// On whose behalf, and until when.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// The authenticated caller.
     pub user: Arc<User>,
-    /// After this nobody waits for the answer any more.
+    /// After this nobody waits for the answer any more. The registry adds the timeouts of the webhooks that a write may call.
     pub deadline: Instant,
     /// What the caller is told beside the answer.
     pub warnings: Warnings,
     /// What is noted on the request's record.
     pub annotations: Annotations,
+    /// Where the write is counted while it waits for a webhook.
+    pub(crate) stalled: StalledWrites,
+    /// No extension moves the deadline beyond this.
+    limit: Option<Instant>,
 }
 
 impl RequestContext {
     /// Of this caller, until then.
     pub fn new(user: Arc<User>, deadline: Instant) -> RequestContext {
-        RequestContext { user, deadline, warnings: Warnings::default(), annotations: Annotations::default() }
+        let (warnings, annotations, stalled) = Default::default();
+        RequestContext { user, deadline, warnings, annotations, stalled, limit: None }
+    }
+
+    /// For a caller that waits no longer than this, whatever webhooks there are.
+    pub(crate) fn limited_to(self, limit: Instant) -> RequestContext {
+        RequestContext { limit: Some(limit), ..self }
+    }
+
+    /// With more time. The result cannot be extended again by a nested write.
+    pub(crate) fn extended_by(&self, time: Duration) -> RequestContext {
+        let wanted = self.deadline + time;
+        let deadline = self.limit.map_or(wanted, |limit| limit.min(wanted));
+        RequestContext { deadline, limit: Some(deadline), ..self.clone() }
+    }
+
+    /// For an author that counts its writes that wait for webhooks.
+    pub(crate) fn counting(self, stalled: &StalledWrites) -> RequestContext {
+        RequestContext { stalled: stalled.clone(), ..self }
     }
 
     /// Of the masters themselves, for a write.
@@ -85,5 +110,18 @@ impl Scope {
     /// The objects of `kind` in `namespace`.
     pub fn namespace(kind: &'static Kind, namespace: &str) -> Scope {
         Scope { kind, namespace: Some(namespace.to_owned()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deadline_is_extended_once_and_not_beyond_the_callers_limit() {
+        let (now, seconds) = (Instant::now(), Duration::from_secs);
+        let cx = RequestContext::new(Arc::new(User::scheduler()), now + seconds(5));
+        assert_eq!(cx.extended_by(seconds(30)).extended_by(seconds(30)).deadline, now + seconds(35));
+        assert_eq!(cx.limited_to(now + seconds(8)).extended_by(seconds(30)).deadline, now + seconds(8));
     }
 }

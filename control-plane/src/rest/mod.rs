@@ -54,11 +54,11 @@ use crate::authn::User;
 use crate::nodes::{NodeReports, NodeStreams};
 use crate::outbound::Dialler;
 use crate::registry::{Registry, RequestContext};
-use crate::request::RequestLine;
 use crate::request::path::{Address, Route};
 use crate::request::query::Query;
+use crate::request::{LONGEST_WRITE, RequestLine};
 
-/// How long a request may take, streams apart.
+/// How long a request may take, streams and admission webhooks apart.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the REST face serves.
@@ -100,10 +100,11 @@ async fn handle(State(state): State<Arc<RestState>>, request: Request) -> Respon
 
 async fn dispatch(state: Arc<RestState>, mut request: Request) -> Result<Response, Status> {
     let line = RequestLine::take(&mut request);
-    let patience = patience(&line)?;
+    let limit = time_limit(&line)?;
     let context = |request: &Request| {
         let user = request.extensions().get::<Arc<User>>().cloned().ok_or_else(Status::unauthorized)?;
-        let cx = RequestContext::new(user, Instant::now() + patience);
+        let now = Instant::now();
+        let cx = RequestContext::new(user, now + limit.min(REQUEST_TIMEOUT)).limited_to(now + limit);
         Ok::<_, Status>(cx.noting(request.extensions().get()))
     };
     if let Some(remote) = aggregated::find(&state, request.uri().path()) {
@@ -120,11 +121,11 @@ async fn dispatch(state: Arc<RestState>, mut request: Request) -> Result<Respons
     serve_own(state, cx, line, request).await
 }
 
-/// How long the request may take: no longer than its caller waits. Streams say by other words when they end.
-fn patience(line: &RequestLine) -> Result<Duration, Status> {
+/// How long the request may take with its webhooks: no longer than its caller waits. Streams say by other words when they end.
+fn time_limit(line: &RequestLine) -> Result<Duration, Status> {
     let query = line.query.as_ref().ok().filter(|_| !line.is_stream());
     let asked = query.map(Query::timeout).transpose()?.flatten();
-    Ok(asked.map_or(REQUEST_TIMEOUT, |asked| asked.min(REQUEST_TIMEOUT)))
+    Ok(asked.map_or(LONGEST_WRITE, |asked| asked.min(LONGEST_WRITE)))
 }
 
 /// Serves what masters serve themselves.

@@ -23,13 +23,15 @@ use crate::authn::User;
 use crate::registry::{
     DeleteOptions, Patch, Preconditions, Registry, RequestContext, Stored, Target, WriteOptions, rfc3339,
 };
+use crate::request::StalledWrites;
 use crate::throttle::Throttle;
 
 /// The name that pods ask for us by, and that our events come from.
 pub(super) const COMPONENT: &str = DEFAULT_SCHEDULER;
 /// Who owns what is written here, as Kubernetes names it.
 const FIELD_MANAGER: &str = "kube-scheduler";
-const PATIENCE: Duration = Duration::from_secs(5);
+/// For one write, apart from its webhooks.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a note is written again that others came before.
 const RETRIES: usize = 3;
 
@@ -47,11 +49,23 @@ pub(super) struct Binder {
     user: Arc<User>,
     recorder: Recorder,
     throttle: Throttle,
+    stalled: StalledWrites,
 }
 
 impl Binder {
     pub(super) fn new(registry: Registry, recorder: Recorder) -> Self {
-        Self { registry, user: Arc::new(User::scheduler()), recorder, throttle: Throttle::default() }
+        Self {
+            registry,
+            user: Arc::new(User::scheduler()),
+            recorder,
+            throttle: Throttle::default(),
+            stalled: StalledWrites::default(),
+        }
+    }
+
+    /// How many of its writes wait for a webhook.
+    pub(super) fn stalled(&self) -> usize {
+        self.stalled.count()
     }
 
     /// The pods without a node, as the cache has them. It may be ahead of who asks, who hears of the changes later.
@@ -217,7 +231,7 @@ impl Binder {
     }
 
     fn context(&self) -> RequestContext {
-        RequestContext::new(self.user.clone(), Instant::now() + PATIENCE)
+        RequestContext::new(self.user.clone(), Instant::now() + WRITE_TIMEOUT).counting(&self.stalled)
     }
 
     fn tell(&self, pod: &PodId, kind: EventType, reason: &'static str, message: String) {
@@ -231,10 +245,9 @@ fn is_gone(status: &Status) -> bool {
     matches!(status.reason, Reason::NotFound | Reason::Conflict)
 }
 
-/// Whether somebody would not have it so. Otherwise the pod has changed, or nobody has answered, and people need not know.
+/// Whether it was refused or timed out. Otherwise the pod has changed or there is no leader, which needs no event.
 fn is_refusal(status: &Status) -> bool {
-    let is_unanswered = matches!(status.reason, Reason::Timeout | Reason::ServerTimeout | Reason::ServiceUnavailable);
-    !is_gone(status) && !is_unanswered
+    !is_gone(status) && status.reason != Reason::ServiceUnavailable
 }
 
 fn target(pod: &PodId) -> Option<Target> {

@@ -160,6 +160,9 @@ impl<'a> Controllers<'a> {
         }
         self.queue.ring(now);
         self.world.undecodable = self.parts.registry.cache().undecodable();
+        for (controller, executor) in &self.executors {
+            self.queue.set_stalled(*controller, executor.stalled());
+        }
         self.monitor.measure(&*self.parts.nodes, &mut self.world);
         let moment = self.moment();
         self.metrics.begin(&self.world, moment);

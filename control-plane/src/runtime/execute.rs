@@ -17,9 +17,11 @@ use xebec_controllers::{Action, EventType, ObjectEvent, ObjectRef, Precondition,
 
 use super::FIELD_MANAGER;
 use super::events::Recorder;
+use crate::admission::webhooks::FAILED_OPEN;
 use crate::authn::User;
 use crate::authn::service_account::request::MAX_SECONDS;
 use crate::registry::{self, DeleteOptions, Preconditions, Registry, RequestContext, Target, WriteOptions};
+use crate::request::{Annotations, StalledWrites};
 use crate::throttle::Throttle;
 
 /// Actions of one key at once.
@@ -27,8 +29,8 @@ const CONCURRENCY: usize = 32;
 /// Creations of one key that may fail before the others are left for its next look. What refuses so many refuses all, as a quota does, or
 /// a webhook that is silent.
 const MOST_FAILED: usize = 32;
-/// How long one write may take. A write over a leader change is tried again by its key.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long one write may take, apart from its webhooks. A write over a leader change is tried again by its key.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const FAILED_CREATE: &str = "FailedCreate";
 const FAILED_UPDATE: &str = "FailedUpdate";
@@ -41,6 +43,7 @@ pub(super) struct Executor {
     user: Arc<User>,
     recorder: Recorder,
     throttle: Throttle,
+    stalled: StalledWrites,
 }
 
 /// How one action ended.
@@ -51,7 +54,7 @@ enum End {
     Moot,
     /// What was to be changed is gone, which the world is about to show.
     Gone,
-    /// Nobody answered in time: it may be done.
+    /// The cluster cannot write at present.
     Unknown,
     /// The object is not what it was when the action was decided.
     Stale,
@@ -87,12 +90,23 @@ impl ReconcileResult {
 
 impl Executor {
     pub(super) fn new(registry: Registry, user: User, recorder: Recorder) -> Self {
-        Self { registry, user: Arc::new(user), recorder, throttle: Throttle::default() }
+        Self {
+            registry,
+            user: Arc::new(user),
+            recorder,
+            throttle: Throttle::default(),
+            stalled: StalledWrites::default(),
+        }
     }
 
     /// Another, whose writes do not wait behind those of this one.
     pub(super) fn apart(&self) -> Self {
-        Self { throttle: Throttle::default(), ..self.clone() }
+        Self { throttle: Throttle::default(), stalled: StalledWrites::default(), ..self.clone() }
+    }
+
+    /// How many of its writes wait for a webhook.
+    pub(super) fn stalled(&self) -> usize {
+        self.stalled.count()
     }
 
     /// Carries out actions, which are independent of each other.
@@ -114,17 +128,18 @@ impl Executor {
         if creates && failed.load(Ordering::Relaxed) >= MOST_FAILED {
             return End::Left;
         }
-        let end = self.act(action).await;
+        let end = self.act(action, &Annotations::default()).await;
         if creates && !end.is_over() {
             failed.fetch_add(1, Ordering::Relaxed);
         }
         end
     }
 
-    async fn act(&self, action: Action) -> End {
+    /// `notes` gathers what admission notes on the writes.
+    async fn act(&self, action: Action, notes: &Annotations) -> End {
         match action {
             Action::Create { resource, namespace, object } => {
-                outcome(FAILED_CREATE, self.create(resource, &namespace, object).await)
+                outcome(FAILED_CREATE, self.create(resource, &namespace, object, notes).await)
             }
             Action::Patch { target, status, patch } => {
                 let part = status.then_some(Subresource::Status);
@@ -145,20 +160,22 @@ impl Executor {
                 End::Done
             }
             Action::Followed { action, event } => {
-                let end = Box::pin(self.act(*action)).await;
+                let notes = Annotations::default();
+                let end = Box::pin(self.act(*action, &notes)).await;
+                failed_open_event(&notes, &event).into_iter().for_each(|event| self.recorder.record(event));
                 outcome_event(&end, event).into_iter().for_each(|event| self.recorder.record(event));
                 end
             }
-            Action::InOrder(steps) => self.act_in_order(steps).await,
+            Action::InOrder(steps) => self.act_in_order(steps, notes).await,
         }
     }
 
     /// One after the other, as far as they succeed. They end as the last one does.
-    async fn act_in_order(&self, steps: Vec<Action>) -> End {
+    async fn act_in_order(&self, steps: Vec<Action>, notes: &Annotations) -> End {
         let mut end = End::Moot;
         for step in steps {
             end = match end {
-                End::Done | End::Moot => Box::pin(self.act(step)).await,
+                End::Done | End::Moot => Box::pin(self.act(step, notes)).await,
                 // A claim must not take a volume that is gone.
                 End::Gone => return End::Stale,
                 _ => return end,
@@ -167,10 +184,19 @@ impl Executor {
         end
     }
 
-    async fn create(&self, resource: Resource, namespace: &str, object: Value) -> Result<(), Status> {
+    async fn create(
+        &self,
+        resource: Resource,
+        namespace: &str,
+        object: Value,
+        notes: &Annotations,
+    ) -> Result<(), Status> {
         let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
         let target = target(&self.kinds(), &ObjectRef::new(resource, namespace, &name))?;
-        self.registry.create(&self.context(), &target, object, &WriteOptions::by(FIELD_MANAGER)).await.map(drop)
+        self.registry
+            .create(&self.context().noting(Some(notes)), &target, object, &WriteOptions::by(FIELD_MANAGER))
+            .await
+            .map(drop)
     }
 
     async fn patch(&self, aim: &Aim, part: Option<Subresource>, mut patch: Value) -> Result<(), Status> {
@@ -213,7 +239,7 @@ impl Executor {
     }
 
     fn context(&self) -> RequestContext {
-        RequestContext::new(self.user.clone(), Instant::now() + PATIENCE)
+        RequestContext::new(self.user.clone(), Instant::now() + WRITE_TIMEOUT).counting(&self.stalled)
     }
 }
 
@@ -259,6 +285,21 @@ fn outcome_event(end: &End, done: ObjectEvent) -> Option<ObjectEvent> {
     }
 }
 
+/// Explains why a creation was slow, and may lack what a webhook adds.
+fn failed_open_event(notes: &Annotations, done: &ObjectEvent) -> Option<ObjectEvent> {
+    let webhooks: Vec<String> =
+        notes.all().into_iter().filter(|(key, _)| key.starts_with(FAILED_OPEN)).map(|(_, name)| name).collect();
+    (!webhooks.is_empty()).then(|| ObjectEvent {
+        kind: EventType::Warning,
+        reason: "FailedCallingWebhook",
+        message: format!(
+            "Webhook {} failed or timed out, and was skipped (failurePolicy: Ignore)",
+            webhooks.join(", ")
+        ),
+        ..done.clone()
+    })
+}
+
 /// What an answer means for the key. An object that is there already, or gone already, is as it should be: the world
 /// is about to show it.
 fn outcome(what: &'static str, answer: Result<(), Status>) -> End {
@@ -268,7 +309,7 @@ fn outcome(what: &'static str, answer: Result<(), Status>) -> End {
         Reason::NotFound if what == FAILED_DELETE => End::Moot,
         Reason::NotFound if what == FAILED_UPDATE => End::Gone,
         Reason::Conflict => End::Stale,
-        Reason::Timeout | Reason::ServerTimeout | Reason::ServiceUnavailable => End::Unknown,
+        Reason::ServiceUnavailable => End::Unknown,
         _ => End::Failed(Failure { reason: what, message: status.message }),
     }
 }
@@ -323,5 +364,11 @@ mod tests {
         assert!(fixture.cache.get(kind, Some("default"), "last").is_none());
         assert!(executor.carry_out(refused(5).chain([create("last".to_owned())]).collect()).await.again);
         assert!(fixture.cache.get(kind, Some("default"), "last").is_some());
+    }
+
+    #[test]
+    fn a_write_that_times_out_is_reported_as_a_failure() {
+        assert!(matches!(outcome(FAILED_CREATE, Err(Status::timeout("late"))), End::Failed(_)));
+        assert!(matches!(outcome(FAILED_CREATE, Err(Status::service_unavailable("no leader"))), End::Unknown));
     }
 }

@@ -20,6 +20,8 @@ use xebec_controllers::{Controller, Key};
 /// Keys of one controller whose actions are being carried out at once. Each controller has places of its own, and they take turns: writes
 /// that take long, as those of pods do while a webhook is silent, hold up nobody who looks after nodes or endpoints.
 const CONCURRENCY: usize = 32;
+/// Further keys of one controller, one for each of its writes that waits for a webhook.
+const MOST_STALLED: usize = 4096;
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LAST_BACKOFF: Duration = Duration::from_secs(15);
 
@@ -43,6 +45,7 @@ pub(super) struct Queue {
     states: BTreeMap<Key, State>,
     ready: BTreeMap<Controller, VecDeque<Key>>,
     running: BTreeMap<Controller, usize>,
+    stalled: BTreeMap<Controller, usize>,
     /// Whose turn was last.
     last: Option<Controller>,
     settling: BTreeSet<(u64, Key)>,
@@ -67,9 +70,16 @@ impl Queue {
         self.ready.entry(key.controller).or_default().push_back(key);
     }
 
+    /// So many writes of a controller wait for webhooks. As many more of its keys may run.
+    pub(super) fn set_stalled(&mut self, controller: Controller, writes: usize) {
+        self.stalled.insert(controller, writes.min(MOST_STALLED));
+    }
+
     /// The next controller that has a key, and room for it.
     fn turn(&self) -> Option<Controller> {
-        let has_room = |controller: &Controller| self.running.get(controller).is_none_or(|count| *count < CONCURRENCY);
+        let limit = |controller: &Controller| CONCURRENCY + self.stalled.get(controller).copied().unwrap_or(0);
+        let has_room =
+            |controller: &Controller| self.running.get(controller).is_none_or(|count| *count < limit(controller));
         let has_keys = self.ready.iter().filter(|(_, keys)| !keys.is_empty()).map(|(controller, _)| *controller);
         let mut waiting = has_keys.filter(has_room);
         waiting.clone().find(|controller| Some(*controller) > self.last).or_else(|| waiting.next())

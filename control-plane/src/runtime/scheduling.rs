@@ -32,6 +32,7 @@ use super::claims::{Claims, PodClaims, PodsToActivate};
 use super::surroundings;
 use super::unschedulable::{Class, LOOK_PAUSE, UnschedulablePod, UnschedulablePods};
 use crate::aside::aside;
+use crate::request::STALLED_AFTER;
 use profiles::Profiles;
 
 /// Pods placed in one go.
@@ -295,13 +296,19 @@ impl Scheduling {
 
     /// Whether more could be placed at once, with so many tasks under way.
     pub(super) fn has_work(&self, tasks: usize) -> bool {
-        !self.turns.is_empty() && tasks < CONCURRENCY
+        !self.turns.is_empty() && tasks < self.concurrency()
+    }
+
+    /// Writes that wait for a webhook leave their places to other pods.
+    fn concurrency(&self) -> usize {
+        CONCURRENCY + self.binder.stalled().min(BATCH)
     }
 
     /// When something is to be tried again even if nothing changes.
     pub(super) fn next_timer(&self) -> Option<Instant> {
         let pauses = [&self.paused, &self.unyielding].into_iter().filter_map(BTreeSet::first).map(|(until, _)| *until);
-        pauses.chain(self.unschedulable.next_timer()).min()
+        let for_room = (!self.turns.is_empty()).then(|| Instant::now() + STALLED_AFTER);
+        pauses.chain(self.unschedulable.next_timer()).chain(for_room).min()
     }
 
     /// Brings back what has paused for long enough, and of what found no node who may find one.
@@ -330,7 +337,7 @@ impl Scheduling {
     /// Places a batch of what waits, and starts the writes.
     pub(super) fn schedule(&mut self, tasks: &mut JoinSet<TaskResult>, now: Instant) {
         self.bring_back(now);
-        let room = CONCURRENCY.saturating_sub(tasks.len()).min(BATCH);
+        let room = self.concurrency().saturating_sub(tasks.len()).min(BATCH);
         let batch: Vec<Arc<str>> = self.turns.iter().take(room).map(|(_, uid)| uid.clone()).collect();
         let batch = self.with_claims(batch, tasks);
         self.unschedulable.note(self.claims.take_left());

@@ -16,6 +16,9 @@ use crate::aside::aside;
 /// The most bytes of an answer: an object's worth of patch, as text within text.
 const MOST: usize = 2 * MAX_BYTES;
 
+/// Begins the keys of the annotations that name the webhooks that a request went on without.
+pub(crate) const FAILED_OPEN: &str = "failed-open.";
+
 /// How asking went wrong.
 enum Failure {
     /// The webhook was not reached, or its answer is none. Its failure policy decides what that means.
@@ -98,7 +101,7 @@ impl Webhooks {
         }
         let client = hook.client.as_ref().map_err(|why| Failure::Call(why.clone()))?;
         let deadline = question.cx.deadline.min(Instant::now() + hook.timeout);
-        let answer = client.ask(review, MOST, deadline).await;
+        let answer = question.cx.stalled.during(client.ask(review, MOST, deadline)).await;
         if answer.is_err() && Instant::now() >= question.cx.deadline {
             return Err(Failure::Final(Status::timeout("request did not complete within requested timeout")));
         }
@@ -123,7 +126,7 @@ impl Webhooks {
             Role::Mutates => "mutation",
             Role::Validates => "validating",
         };
-        question.cx.annotations.add(format!("failed-open.{which}.webhook.admission.k8s.io/{webhook}"), webhook);
+        question.cx.annotations.add(format!("{FAILED_OPEN}{which}.webhook.admission.k8s.io/{webhook}"), webhook);
     }
 }
 

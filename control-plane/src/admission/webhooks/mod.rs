@@ -6,8 +6,8 @@
 //! ```
 //!
 //! Configurations are read from the watch cache and compiled once per revision, so that a request that no webhook is about costs a
-//! look at two numbers and at the rules. What a request waits for is bounded by the time of each webhook and by its own; how many ask
-//! one server at once is bounded by [`crate::webhooks::Client`].
+//! look at two numbers and at the rules. A write gets the timeouts of its webhooks on top of its own deadline, so that a webhook that
+//! hangs ends by its failure policy. How many ask one server at once is bounded by [`crate::webhooks::Client`].
 
 mod call;
 mod configurations;
@@ -20,6 +20,9 @@ mod validating;
 mod verdict;
 
 use std::sync::Arc;
+use std::time::Duration;
+
+use xebec_api::Kind;
 
 use super::latest::Latest;
 use super::reinvocation::ReinvocationContext;
@@ -31,6 +34,7 @@ use crate::outbound::Dialler;
 use configurations::Configurations;
 use hook::Hook;
 
+pub(crate) use call::FAILED_OPEN;
 pub use metrics::WebhookMetrics;
 pub use mutating::Settle;
 pub(in crate::admission) use mutating::keep_managed_fields;
@@ -72,6 +76,16 @@ impl Webhooks {
     /// Whether there are validating webhooks at all.
     pub fn validate_anything(&self) -> bool {
         !self.current().validating.is_empty()
+    }
+
+    /// The longest that webhooks can take over one write of this kind: mutating ones in turn, some of them twice, then the slowest
+    /// validating one.
+    pub(crate) fn longest_wait(&self, kind: &Kind) -> Duration {
+        let current = self.current();
+        let concerned = |hook: &&Arc<Hook>| hook.criteria.may_match(kind.plural);
+        let mutating = current.mutating.iter().filter(concerned);
+        let mutating: Duration = mutating.map(|hook| hook.timeout * (1 + u32::from(hook.again_if_needed))).sum();
+        mutating + current.validating.iter().filter(concerned).map(|hook| hook.timeout).max().unwrap_or_default()
     }
 
     /// The webhooks as they are now.

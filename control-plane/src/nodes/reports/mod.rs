@@ -40,7 +40,7 @@ use volume_writer::VolumeReport;
 
 /// Who owns what nodes report, as Kubernetes names it.
 const FIELD_MANAGER: &str = "kubelet";
-/// Each attempt to write ends by then; more follow.
+/// Each attempt to write ends by then, apart from its webhooks; more follow.
 const ATTEMPT: Duration = Duration::from_secs(3);
 /// Events that wait; more are dropped.
 const EVENTS: usize = 128;

@@ -8,8 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use futures::TryFutureExt;
 use serde_json::Value;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -19,8 +20,9 @@ use xebec_proto::v1::{PodStatus, PodTerminated};
 use super::retry::until_done;
 use super::{FIELD_MANAGER, Reporter, kind, pod};
 use crate::registry::{DeleteOptions, Preconditions, Stored, Target, WriteOptions};
+use crate::request::{STALLED_AFTER, StalledWrites};
 
-/// Writes at a time. Each waits for the disks of a majority, which take many at once.
+/// Writes at a time. Each waits for the disks of a majority, which take many at once. Those that a webhook holds up do not count.
 const AT_ONCE: usize = 16;
 /// A node that reports on more pods than this is not one of ours; what is beyond it is dropped.
 const MOST_PODS: usize = 4096;
@@ -123,14 +125,16 @@ impl PodReports {
 
 pub(super) async fn run(reporter: Reporter, reports: Arc<PodReports>) {
     let mut writes = JoinSet::new();
+    let stalled = StalledWrites::default();
     loop {
-        while writes.len() < AT_ONCE
+        while writes.len() < AT_ONCE + stalled.count()
             && let Some((uid, due)) = reports.take()
         {
-            writes.spawn(write(reporter.clone(), uid, due));
+            writes.spawn(write(reporter.clone(), stalled.clone(), uid, due));
         }
         tokio::select! {
             () = reports.news.notified() => {}
+            () = tokio::time::sleep(STALLED_AFTER), if writes.len() >= AT_ONCE => {}
             Some(written) = writes.join_next() => {
                 if let Ok((uid, doubted)) = written {
                     reports.written(uid, doubted);
@@ -145,14 +149,20 @@ pub(super) async fn run(reporter: Reporter, reports: Arc<PodReports>) {
 }
 
 /// Returns the pod's uid when nothing is left to do for it, and its status if that was written without saying that the pod is ready.
-async fn write(reporter: Reporter, uid: String, due: Due) -> (String, Option<PodStatus>) {
+async fn write(reporter: Reporter, stalled: StalledWrites, uid: String, due: Due) -> (String, Option<PodStatus>) {
     let writes = &reporter.shared.pod_writes;
     let is_doubted = AtomicBool::new(false);
+    // A webhook that cannot be called fails each attempt with 500, for as long as it is down.
+    let stall = OnceLock::new();
+    let note = |status: &Status| _ = (status.code == 500).then(|| stall.get_or_init(|| stalled.begin()));
     if let Some(status) = &due.status {
-        until_done(writes, "a pod's status", || write_status(&reporter, status, &is_doubted)).await;
+        until_done(writes, "a pod's status", || {
+            write_status(&reporter, &stalled, status, &is_doubted).inspect_err(note)
+        })
+        .await;
     }
     if let Some(ended) = &due.terminated {
-        until_done(writes, "a pod's removal", || remove(&reporter, ended)).await;
+        until_done(writes, "a pod's removal", || remove(&reporter, &stalled, ended).inspect_err(note)).await;
     }
     (uid, due.status.filter(|_| is_doubted.into_inner()))
 }
@@ -181,7 +191,12 @@ fn current(reporter: &Reporter, namespace: &str, name: &str, uid: &str) -> Optio
 }
 
 /// Notes in `is_doubted` whether it has left out that the pod is ready.
-async fn write_status(reporter: &Reporter, status: &PodStatus, is_doubted: &AtomicBool) -> Result<(), Status> {
+async fn write_status(
+    reporter: &Reporter,
+    stalled: &StalledWrites,
+    status: &PodStatus,
+    is_doubted: &AtomicBool,
+) -> Result<(), Status> {
     let Some(stored) = current(reporter, &status.namespace, &status.name, &status.uid) else { return Ok(()) };
     let unreadable = |error| Status::bad_request(format!("the status of pod {} cannot be read: {error}", status.name));
     let mut reported = serde_json::from_slice(&status.status_json).map_err(unreadable)?;
@@ -189,10 +204,13 @@ async fn write_status(reporter: &Reporter, status: &PodStatus, is_doubted: &Atom
     let Some(merged) = pod::merged(&stored.to_value(), &reported) else { return Ok(()) };
     let target = Target::new(kind("Pod"), Some(&status.namespace), &status.name).subresource(Subresource::Status);
     let registry = &reporter.shared.registry;
-    registry.update(&reporter.context(), &target, merged, &WriteOptions::by(FIELD_MANAGER)).await.map(drop)
+    registry
+        .update(&reporter.context().counting(stalled), &target, merged, &WriteOptions::by(FIELD_MANAGER))
+        .await
+        .map(drop)
 }
 
-async fn remove(reporter: &Reporter, ended: &PodTerminated) -> Result<(), Status> {
+async fn remove(reporter: &Reporter, stalled: &StalledWrites, ended: &PodTerminated) -> Result<(), Status> {
     if current(reporter, &ended.namespace, &ended.name, &ended.uid).is_none() {
         return Ok(());
     }
@@ -202,7 +220,7 @@ async fn remove(reporter: &Reporter, ended: &PodTerminated) -> Result<(), Status
         ..DeleteOptions::default()
     };
     let target = Target::new(kind("Pod"), Some(&ended.namespace), &ended.name);
-    reporter.shared.registry.delete(&reporter.context(), &target, &options).await.map(drop)
+    reporter.shared.registry.delete(&reporter.context().counting(stalled), &target, &options).await.map(drop)
 }
 
 #[cfg(test)]

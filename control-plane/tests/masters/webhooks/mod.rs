@@ -3,6 +3,7 @@
 
 mod converting;
 mod failing;
+mod hanging;
 mod mutating;
 mod server;
 mod validating;
