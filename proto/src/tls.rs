@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use rustls::client::WantsClientCert;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 use sha2::{Digest, Sha256};
 
-use crate::verifier::{Anybody, judged};
+use crate::verifier::{Anybody, judged, trusting};
 
 /// Why certificates or keys could not be used.
 #[derive(Debug, thiserror::Error)]
@@ -66,17 +67,22 @@ pub fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, T
     Ok(store)
 }
 
+/// A verifier that [trusts](trusting) the certificates of a PEM text, all of which must be usable.
+pub fn bundle_verifier(pem: &[u8]) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    let certificates = certificates(pem)?;
+    roots(&certificates)?;
+    Ok(trusting(certificates))
+}
+
 /// A client that trusts the authorities of a PEM text and nobody else.
 pub fn client_config(authorities: &[u8], identity: Option<ClientIdentity>) -> Result<Arc<ClientConfig>, TlsError> {
-    let builder = versions()?.with_root_certificates(roots(&certificates(authorities)?)?);
-    finish(builder, identity)
+    finish(versions()?.dangerous().with_custom_certificate_verifier(bundle_verifier(authorities)?), identity)
 }
 
 /// A client that trusts the authorities that this machine trusts. Those that cannot be read are left out.
 pub fn system_config(identity: Option<ClientIdentity>) -> Result<Arc<ClientConfig>, TlsError> {
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    finish(versions()?.with_root_certificates(store), identity)
+    let verifier = trusting(rustls_native_certs::load_native_certs().certs);
+    finish(versions()?.dangerous().with_custom_certificate_verifier(verifier), identity)
 }
 
 /// A client that takes any server for the right one, which then learns all that the client says.

@@ -9,10 +9,11 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, SignatureScheme};
 use xebec_node_plan::registry::endpoint::{Endpoint, Tls};
 use xebec_node_plan::registry::origin::{ServerOrigin, is_reserved};
 use xebec_proto::tls::{ClientIdentity, TlsError, certificates, provider};
+use xebec_proto::verifier::trusting;
 
 use super::error::PullError;
 use crate::probes::AnyServer;
@@ -73,12 +74,11 @@ fn tls(wanted: &Tls, origin: &ServerOrigin) -> Result<ClientConfig, PullError> {
     let builder = if wanted.skip_verify {
         builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer))
     } else {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let mut trusted = rustls_native_certs::load_native_certs().certs;
         for path in &wanted.authorities {
-            roots.add_parsable_certificates(certificates(&read(path)?).map_err(failed)?);
+            trusted.extend(certificates(&read(path)?).map_err(failed)?);
         }
-        builder.with_root_certificates(roots)
+        builder.dangerous().with_custom_certificate_verifier(trusting(trusted))
     };
     let mut identities = Vec::new();
     for (certificate, key) in &wanted.clients {
@@ -142,6 +142,7 @@ fn is_public(address: IpAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+    use rustls::RootCertStore;
     use xebec_proto::key::generate;
 
     use super::*;
@@ -211,5 +212,27 @@ mod tests {
         };
         assert!(check(Some("localhost")).await);
         assert!(!check(None).await);
+    }
+
+    #[tokio::test]
+    async fn a_registry_may_show_the_self_signed_certificate_that_is_configured_as_its_ca() {
+        let (key, mut params) = (generate().unwrap(), CertificateParams::new(["registry.example".to_owned()]).unwrap());
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let pem = params.self_signed(&key).unwrap().pem();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), &pem).unwrap();
+        let shown = ClientIdentity::from_pem(pem.as_bytes(), key.serialize_pem().as_bytes()).unwrap();
+        let server = rustls::ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let server = server.unwrap().with_no_client_auth().with_single_cert(shown.chain, shown.key).unwrap();
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(server));
+        let origin = ServerOrigin { secure: true, host: "registry.example".to_owned(), port: 443 };
+        for (authorities, is_accepted) in [(vec![file.path().to_owned()], true), (Vec::new(), false)] {
+            let client = Arc::new(tls(&Tls { authorities, ..Tls::default() }, &origin).unwrap());
+            let (near, far) = tokio::io::duplex(64 * 1024);
+            let connecting =
+                tokio_rustls::TlsConnector::from(client).connect("registry.example".try_into().unwrap(), near);
+            let (connected, _) = tokio::join!(connecting, acceptor.accept(far));
+            assert_eq!(connected.is_ok(), is_accepted, "{:?}", connected.err());
+        }
     }
 }
