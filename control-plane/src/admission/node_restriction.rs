@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
-use xebec_api::kinds::{CSI_DRIVER, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD};
+use xebec_api::kinds::{CSI_DRIVER, NODE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD};
+use xebec_api::node::WIREGUARD_KEYS;
 use xebec_api::pod::PodFacts;
 use xebec_api::storage::LOCAL_PATH;
 use xebec_api::value::{list, text};
-use xebec_api::{Object, Status, Subresource};
+use xebec_api::{Meta, Object, Status, Subresource};
 
 use super::{Admission, AdmissionRequest, Operation, is_certificate_request, requested_subject};
 use crate::cache::Cache;
@@ -35,6 +36,33 @@ impl NodeRestriction {
         let of_drivers = pod.as_ref().map(|pod| self.audiences_of_drivers(&pod.object)).unwrap_or_default();
         let pod = pod.map(|stored| stored.object.to_value());
         check_token(node, request.object, pod.as_ref(), &of_drivers)
+    }
+
+    /// Pods and local volumes are tied to a node by its hostname label, so with another node's it would get their Secrets.
+    fn check_hostname(&self, write: &NodeWrite<'_>) -> Result<(), Restriction> {
+        let Some(wanted) = changed(write, "labels", HOSTNAME) else { return Ok(()) };
+        let has_it = |other: &Meta| other.name == wanted || other.labels.get(HOSTNAME).is_some_and(|own| own == wanted);
+        match self.other_node(write.node, has_it) {
+            Some(owner) => Err(field(write, format!("the label {HOSTNAME} to that of node {owner}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// WireGuard knows a peer by its public key, so a node that published another's would cut that one off.
+    fn check_keys(&self, write: &NodeWrite<'_>) -> Result<(), Restriction> {
+        let Some(wanted) = changed(write, "annotations", WIREGUARD_KEYS) else { return Ok(()) };
+        let is_shared = |theirs: &String| public_keys(theirs).any(|key| public_keys(wanted).any(|own| own == key));
+        match self.other_node(write.node, |other| other.annotations.get(WIREGUARD_KEYS).is_some_and(is_shared)) {
+            Some(owner) => Err(field(write, format!("the annotation {WIREGUARD_KEYS} to a key of node {owner}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The name of a node, other than `own`, that matches.
+    fn other_node(&self, own: &str, matches: impl Fn(&Meta) -> bool) -> Option<String> {
+        let nodes = self.cache.list(&NODE, None);
+        let mut all = nodes.iter().map(|stored| stored.object.meta());
+        all.find(|other| other.name != own && matches(other)).map(|other| other.name.clone())
     }
 
     /// For whom the storage drivers of a pod's volumes want tokens.
@@ -75,7 +103,7 @@ impl Admission for NodeRestriction {
                 let signer = request.object.pointer("/spec/signerName").and_then(Value::as_str).unwrap_or_default();
                 check_certificate(node, signer, requested_subject(request.object).as_ref())
             }
-            _ => check(&write),
+            _ => check(&write).and_then(|()| self.check_hostname(&write)).and_then(|()| self.check_keys(&write)),
         };
         checked.map_err(|restriction| Status::forbidden(request.kind, request.name, restriction.to_string()))
     }
@@ -137,8 +165,12 @@ enum Restriction {
     },
 }
 
+const HOSTNAME: &str = "kubernetes.io/hostname";
+/// By these an administrator keeps traffic and the Ingress proxy away from a node, or stops counting on it. The node may only add them.
+const EXCLUSION_LABELS: [&str; 2] =
+    ["node.kubernetes.io/exclude-from-external-load-balancers", "node.kubernetes.io/exclude-disruption"];
 /// Labels of Kubernetes' own domains that describe the machine, and so are the node's to set.
-const OWN_LABELS: [&str; 3] = ["kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch"];
+const OWN_LABELS: [&str; 3] = [HOSTNAME, "kubernetes.io/os", "kubernetes.io/arch"];
 const OWN_LABEL_DOMAINS: [&str; 3] = ["kubelet.kubernetes.io", "node.kubernetes.io", "topology.kubernetes.io"];
 
 /// Whether the write may happen.
@@ -216,6 +248,17 @@ fn check_node(write: &NodeWrite<'_>) -> Result<(), Restriction> {
     unchanged(write, old, "/spec/unschedulable")
 }
 
+/// The value that this write gives one of the `labels` or `annotations` of a Node, if it is a new one.
+fn changed<'a>(write: &NodeWrite<'a>, map: &str, key: &str) -> Option<&'a str> {
+    let of = |node: &'a Value| node["metadata"][map][key].as_str();
+    of(write.new).filter(|wanted| write.resource == "nodes" && write.old.and_then(of) != Some(*wanted))
+}
+
+/// The keys in `TURN=KEY TURN=KEY`; nodes read no more than two.
+fn public_keys(annotation: &str) -> impl Iterator<Item = &str> {
+    annotation.split_ascii_whitespace().take(2).filter_map(|entry| Some(entry.split_once('=')?.1))
+}
+
 fn check_pod(write: &NodeWrite<'_>) -> Result<(), Restriction> {
     let Some(old) = write.old else { return Err(verb(write, "create")) };
     let bound_here = |pod: &Value| pod["spec"]["nodeName"] == write.node;
@@ -280,7 +323,8 @@ fn check_labels(write: &NodeWrite<'_>, old: &Value, new: &Value) -> Result<(), R
     let keys =
         |labels: &Value| labels.as_object().into_iter().flatten().map(|(key, _)| key.clone()).collect::<BTreeSet<_>>();
     let all: BTreeSet<String> = keys(old).union(&keys(new)).cloned().collect();
-    match all.into_iter().find(|key| old.get(key) != new.get(key) && !is_own_label(key)) {
+    let is_exclusion = |key: &str| EXCLUSION_LABELS.contains(&key) && old.get(key).is_some();
+    match all.into_iter().find(|key| old.get(key) != new.get(key) && (!is_own_label(key) || is_exclusion(key))) {
         Some(key) => Err(field(write, format!("the label {key}"))),
         None => Ok(()),
     }

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::registry::testing::{Fixture, target};
 
 fn node(name: &str, labels: Value, spec: Value) -> Value {
     json!({"metadata": {"name": name, "labels": labels}, "spec": spec})
@@ -180,4 +181,44 @@ fn a_node_asks_for_certificates_in_its_own_name() {
     }
     assert_eq!(check("kube-apiserver-client", &subject("dev", "team")), Ok(()));
     assert_eq!(check_certificate("n1", "kubernetes.io/kubelet-serving", None), Ok(()));
+}
+
+#[test]
+fn a_node_may_add_an_exclusion_label_but_not_remove_or_change_it() {
+    for key in EXCLUSION_LABELS {
+        let (bare, excluded) = (node("n1", json!({}), json!({})), node("n1", json!({ key: "" }), json!({})));
+        let refusal = format!("node n1 may not change the label {key}");
+        check_write("nodes", Some(bare.clone()), excluded.clone(), Ok(()));
+        check_write("nodes", Some(excluded.clone()), bare, Err(&refusal));
+        check_write("nodes", Some(excluded), node("n1", json!({ key: "false" }), json!({})), Err(&refusal));
+    }
+}
+
+#[tokio::test]
+async fn a_node_cannot_take_the_hostname_of_another() {
+    let fixture = Fixture::new().await;
+    let labelled = |name: &str, hostname: &str| node(name, json!({ HOSTNAME: hostname }), json!({}));
+    fixture.create(&target("nodes", None, "n2"), labelled("n2", "db")).await.unwrap();
+    let plugin = NodeRestriction::new(fixture.cache.clone());
+    let allows = |node: &str, old: Option<&str>, hostname: &str| {
+        let (old, new) = (old.map(|old| labelled(node, old)), labelled(node, hostname));
+        plugin.check_hostname(&NodeWrite { node, resource: "nodes", new: &new, old: old.as_ref() }).is_ok()
+    };
+    assert!(allows("n1", None, "n1") && allows("n1", Some("n1"), "free") && allows("n2", Some("db"), "n2"));
+    assert!(!allows("n1", None, "n2") && !allows("n1", Some("n1"), "db"));
+    assert!(!allows("db", None, "db"), "not by joining under that name either");
+    assert!(allows("n1", Some("db"), "db"), "what an administrator has set stays");
+}
+
+#[tokio::test]
+async fn a_node_cannot_publish_the_wireguard_key_of_another() {
+    let fixture = Fixture::new().await;
+    let keyed = |name: &str, keys: &str| json!({"metadata": {"name": name, "annotations": { WIREGUARD_KEYS: keys }}});
+    fixture.create(&target("nodes", None, "n2"), keyed("n2", "7=QQ== 8=Qg==")).await.unwrap();
+    let plugin = NodeRestriction::new(fixture.cache.clone());
+    let allows = |node: &str, keys: &str| {
+        plugin.check_keys(&NodeWrite { node, resource: "nodes", new: &keyed(node, keys), old: None }).is_ok()
+    };
+    assert!(allows("n1", "7=Qw== 8=RA==") && allows("n2", "8=Qg== 9=Qw=="));
+    assert!(!allows("n1", "8=Qw== 9=Qg=="));
 }

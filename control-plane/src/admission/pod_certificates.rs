@@ -84,8 +84,10 @@ struct Known {
 impl Known {
     fn check(&self, node: &str, spec: &Value) -> Result<(), &'static str> {
         let is = |object: &Value, field: &str| !object.is_null() && object["metadata"]["uid"] == spec[field];
-        let account = text(&self.pod, "/spec/serviceAccountName").unwrap_or("default");
-        let has_account = spec["serviceAccountName"] == account && is(&self.account, "serviceAccountUID");
+        // Only a mirror pod has none. A node can have one made in any namespace, so it must not count as of the account `default`.
+        let account = text(&self.pod, "/spec/serviceAccountName");
+        let has_account =
+            account.is_some_and(|name| spec["serviceAccountName"] == name) && is(&self.account, "serviceAccountUID");
         let volumes = list(&self.pod, "/spec/volumes").iter();
         let mut sources = volumes.flat_map(|volume| list(volume, "/projected/sources"));
         let demands = [
@@ -132,5 +134,17 @@ mod tests {
         let mut neighbours = honest;
         neighbours["nodeName"] = json!("n2");
         assert_eq!(known.check("n2", &neighbours), Err("the pod is bound to another node"));
+    }
+
+    #[test]
+    fn a_mirror_pod_gets_no_certificate_of_the_default_account() {
+        let volume = json!({"projected": {"sources": [{"podCertificate": {"signerName": "shop.example/web"}}]}});
+        let [account, node] = ["a", "n"].map(|uid| json!({"metadata": {"uid": uid}}));
+        let pod = json!({"metadata": {"uid": "p"}, "spec": {"nodeName": "n1", "volumes": [volume]}});
+        let request = json!({
+            "signerName": "shop.example/web", "podUID": "p", "serviceAccountName": "default", "serviceAccountUID": "a",
+            "nodeName": "n1", "nodeUID": "n",
+        });
+        assert_eq!(Known { pod, account, node }.check("n1", &request), Err("the pod has another account"));
     }
 }
