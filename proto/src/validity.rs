@@ -38,8 +38,12 @@ impl Validity {
         self.until.saturating_sub(self.until.saturating_sub(self.from) / 3)
     }
 
-    /// How long after `now` (seconds since 1970) a third of its life is left; zero: it is time to renew.
+    /// How long after `now` (seconds since 1970) a third of its life is left; zero: it is time to renew. A certificate that is not valid
+    /// yet is due too: it was signed by a clock that was ahead, and peers refuse it.
     pub fn until_due(&self, now: i64) -> Duration {
+        if now < self.from {
+            return Duration::ZERO;
+        }
         Duration::from_secs(u64::try_from(self.due().saturating_sub(now)).unwrap_or_default())
     }
 }
@@ -87,6 +91,7 @@ mod tests {
         assert_eq!(validity.until_due(validity.from + 2 * day - 1), Duration::from_secs(1));
         assert_eq!(validity.until_due(validity.from + 2 * day), Duration::ZERO);
         assert_eq!(validity.until_due(validity.until + day), Duration::ZERO);
+        assert_eq!(validity.until_due(validity.from - 1), Duration::ZERO, "it is not valid yet");
         assert!(Validity::of(&CertificateDer::from(vec![1, 2, 3])).is_err());
     }
 

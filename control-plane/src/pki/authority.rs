@@ -129,7 +129,20 @@ impl Authority {
 
     /// Signs a leaf for somebody else's key. The chain as PEM: leaf first, this authority last.
     pub fn sign(&self, leaf: &Leaf, key: &impl PublicKeyData, now: Timestamp) -> Result<String, PkiError> {
-        let params = ending_by(leaf.params(now)?, self.ends);
+        self.sign_until(leaf, key, now, now)
+    }
+
+    /// The same, but valid until `at_least` if that is later than usual.
+    pub fn sign_until(
+        &self,
+        leaf: &Leaf,
+        key: &impl PublicKeyData,
+        now: Timestamp,
+        at_least: Timestamp,
+    ) -> Result<String, PkiError> {
+        let mut params = leaf.params(now)?;
+        params.not_after = params.not_after.max(lifetime(at_least, SignedDuration::ZERO).not_after);
+        let params = ending_by(params, self.ends);
         let signed = params.signed_by(key, &self.issuer).map_err(PkiError::certificate("certificate"))?;
         Ok(format!("{}{}", signed.pem(), self.pem))
     }

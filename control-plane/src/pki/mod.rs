@@ -20,6 +20,7 @@ pub mod error;
 pub mod files;
 pub mod kubeconfig;
 pub mod leaf;
+mod node_verifier;
 pub mod own;
 pub mod renewal;
 pub mod request;

@@ -1,6 +1,7 @@
 //! A master's certificates by name: to be looked at, and renewed in time or when somebody wants it.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
@@ -18,6 +19,8 @@ use super::{Pki, PkiError, files, kubeconfig};
 /// The administrator's, in the kubeconfig.
 const ADMIN: &str = "admin";
 const AUTHORITY: &str = "authority";
+/// Seconds by the wall clock between two checks. Less than certificates are backdated, so that a smaller step of the clock does no harm.
+const CHECK_INTERVAL: u64 = 30 * 60;
 
 /// What a master renews.
 pub struct OwnCertificates {
@@ -28,12 +31,14 @@ pub struct OwnCertificates {
     url: String,
     /// Held while files are replaced.
     renewing: Mutex<()>,
+    /// When they were last checked, in seconds since 1970.
+    checked: AtomicI64,
 }
 
 impl OwnCertificates {
     /// Those of the master of these names, with its kubeconfig for the API at `url`.
     pub fn new(pki: Arc<Pki>, names: MasterNames, data_dir: PathBuf, url: String) -> Self {
-        Self { pki, names, data_dir, url, renewing: Mutex::default() }
+        Self { pki, names, data_dir, url, renewing: Mutex::default(), checked: AtomicI64::new(i64::MIN) }
     }
 
     /// The common name of the authority that has signed a caller, if its SHA-256 is known or there is but one. Else it is empty.
@@ -50,7 +55,17 @@ impl OwnCertificates {
         &self.names.name
     }
 
-    /// Renews what has aged. How many were renewed.
+    /// [Renews what is due](Self::renew_aged) if the clock has moved far enough since the last check, in either direction. Cheap enough to be
+    /// called every few seconds, so that certificates signed by a wrong clock are replaced as soon as it is corrected.
+    pub fn check(&self, now: Timestamp) -> Result<usize, PkiError> {
+        if now.as_second().abs_diff(self.checked.load(Ordering::Relaxed)) < CHECK_INTERVAL {
+            return Ok(0);
+        }
+        self.checked.store(now.as_second(), Ordering::Relaxed);
+        self.renew_aged(now)
+    }
+
+    /// Renews what has aged or is not valid yet. How many were renewed.
     pub fn renew_aged(&self, now: Timestamp) -> Result<usize, PkiError> {
         let _renewing = self.lock();
         let own = self.pki.renew(&self.names, now)?;
@@ -180,5 +195,17 @@ mod tests {
         }
         assert_eq!(own.list().len(), 4);
         assert!(!dir.path().join(KUBECONFIG).exists());
+    }
+
+    #[test]
+    fn certificates_signed_by_a_wrong_clock_are_replaced_when_it_is_corrected() {
+        let dir = tempfile::tempdir().unwrap();
+        let (own, right) = (own(&dir), BORN.parse::<Timestamp>().unwrap());
+        assert_eq!(own.check(right).unwrap(), 0);
+        for wrong in [right + SignedDuration::from_hours(365 * 24), Timestamp::UNIX_EPOCH] {
+            assert_eq!(own.check(wrong).unwrap(), 5, "{wrong}");
+            assert_eq!(own.check(right).unwrap(), 5, "{wrong}");
+            assert_eq!(Validity::of(&own.pki.peer.certificate().unwrap()).unwrap().from, right.as_second() - 3600);
+        }
     }
 }

@@ -11,7 +11,7 @@ use xebec_proto::validity::Validity;
 
 use super::{Leaf, PkiError};
 
-/// Whether less than a third of its life is left, a name that it should carry is missing, or it is for another member.
+/// Whether it is not valid yet, less than a third of its life is left, a name that it should carry is missing, or it is for another member.
 pub fn is_due(certificate: &CertificateDer<'_>, wanted: &Leaf, now: Timestamp) -> Result<bool, PkiError> {
     let unreadable = || PkiError::Unreadable { what: "certificate to be renewed" };
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| unreadable())?;
@@ -66,6 +66,7 @@ mod tests {
         assert!(due(1, &["m2"]));
         assert!(due(1, &["10.0.0.2"]));
         assert!(due(400, &[]));
+        assert!(due(-1, &[]), "it is not valid yet");
         assert!(is_due(1, &leaf(&["m1"], Some(8))), "the master has become another member");
         assert!(is_due(1, &leaf(&["m1"], None)));
     }

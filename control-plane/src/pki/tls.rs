@@ -12,6 +12,7 @@ use xebec_proto::verifier::judged;
 
 use super::directory::Pki;
 use super::leaf::Purpose;
+use super::node_verifier::EarlyNodes;
 use super::rotating::Rotating;
 use super::trusted::Trusted;
 use super::{Authority, PkiError};
@@ -35,7 +36,7 @@ pub(super) fn api_server(callers: &Authority, serving: Arc<Rotating>) -> Result<
     let verifier =
         verifier.map_err(|error| PkiError::Tls { what, source: rustls::Error::General(error.to_string()) })?;
     let alpn = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    server(rustls::DEFAULT_VERSIONS, verifier, serving, alpn)
+    server(rustls::DEFAULT_VERSIONS, Arc::new(EarlyNodes(verifier)), serving, alpn)
 }
 
 /// A master as a client of another master's API.

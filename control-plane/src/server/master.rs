@@ -41,8 +41,8 @@ use crate::pki::{OwnCertificates, Pki, tls};
 /// A new cluster's one master elects itself.
 const FIRST_LEADER: Duration = Duration::from_secs(10);
 const TOKEN_DEADLINE: Duration = Duration::from_secs(10);
-/// Certificates live a year; nobody is late who looks twice a day.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(12 * 60 * 60);
+/// How soon certificates are checked after the clock was set.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 /// What tasks are given to end before the process goes on without them.
 const SHUTDOWN_DEADLINE: Duration = Duration::from_secs(10);
 
@@ -320,7 +320,7 @@ fn store_config(
 /// Keeps this master's certificates from ending, and that of the admin's kubeconfig.
 async fn keep_fresh(own: Arc<OwnCertificates>, shutdown: CancellationToken) {
     while shutdown.run_until_cancelled(tokio::time::sleep(RENEWAL_INTERVAL)).await.is_some() {
-        match aside(true, || own.renew_aged(Timestamp::now())) {
+        match aside(true, || own.check(Timestamp::now())) {
             Ok(0) => {}
             Ok(count) => tracing::info!(count, "certificates renewed"),
             Err(error) => {
