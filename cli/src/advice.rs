@@ -4,6 +4,7 @@
 
 use std::io::ErrorKind;
 
+use rustls::CertificateError;
 use serde_json::Value;
 use tonic::Code;
 use xebec_api::Kind;
@@ -172,8 +173,23 @@ fn of_status(code: Code) -> Option<&'static str> {
 
 fn of_dial(error: &DialError) -> &'static str {
     match error {
-        DialError::Tls { .. } => "does the kubeconfig belong to this cluster? A cluster made anew has a new CA",
+        DialError::Tls { .. } => of_tls(error.tls()),
         _ => "is the master running? --context chooses another cluster, --kubeconfig another file",
+    }
+}
+
+fn of_tls(error: Option<&rustls::Error>) -> &'static str {
+    use CertificateError::{
+        Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet, NotValidYetContext,
+    };
+    match error {
+        Some(rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) => {
+            "the master's certificate lacks this name; add it on each master with `xebec install server --tls-san NAME`"
+        }
+        Some(rustls::Error::InvalidCertificate(
+            Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },
+        )) => "are the clocks of this machine and of the master right?",
+        _ => "does the kubeconfig belong to this cluster? A cluster made anew has a new CA",
     }
 }
 
@@ -298,5 +314,20 @@ mod tests {
     fn a_terminal_is_safe_from_what_a_server_says() {
         let text = explain(&anyhow::anyhow!("evil \u{1b}[31m name"));
         assert_eq!(text, "error: evil \\u{1b}[31m name");
+    }
+
+    #[test]
+    fn a_name_that_the_certificate_lacks_points_to_tls_san() {
+        let hint = |refusal: CertificateError| {
+            let source = std::io::Error::new(ErrorKind::InvalidData, rustls::Error::from(refusal));
+            let endpoint = "m1:6443".parse().expect("an endpoint");
+            explain(&anyhow::Error::new(DialError::Tls { endpoint, source }))
+        };
+        let expected = "k8s.example.com".try_into().expect("a name");
+        assert!(
+            hint(CertificateError::NotValidForNameContext { expected, presented: Vec::new() }).contains("--tls-san")
+        );
+        assert!(hint(CertificateError::NotValidYet).contains("clocks"));
+        assert!(hint(CertificateError::UnknownIssuer).contains("belong to this cluster"));
     }
 }

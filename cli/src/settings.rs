@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use xebec_api::family::Cidrs;
+use xebec_proto::token::{JoinToken, TokenError};
 
 use crate::text;
 use crate::yaml::{self, YamlError};
@@ -40,6 +41,14 @@ pub(crate) enum SettingsError {
         value: String,
         /// What would have been right.
         expected: &'static str,
+    },
+    /// The message never repeats the value: a token that is nearly right holds most of a secret.
+    #[error("--token: {reason}; `xebec token create --role {role}` on a master prints one")]
+    Token {
+        /// What is wrong with it.
+        reason: TokenError,
+        /// `server` or `agent`.
+        role: &'static str,
     },
     /// A setting without which there is no going on.
     #[error("--{flag} is needed: {why}")]
@@ -103,6 +112,11 @@ pub(crate) fn token(direct: Option<&str>, file: Option<&Path>) -> Result<Option<
         (None, Some(path)) => Ok(Some(read_text(path)?.trim().to_owned())),
         (None, None) => Ok(None),
     }
+}
+
+/// Parses the token with which a machine joins in this role.
+pub(crate) fn join_token(text: &str, role: &'static str) -> Result<JoinToken, SettingsError> {
+    text.parse().map_err(|reason| SettingsError::Token { reason, role })
 }
 
 /// Parses a setting, or says which flag was wrong and what it takes.

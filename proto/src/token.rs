@@ -9,6 +9,11 @@ use sha2::{Digest, Sha256};
 
 const PREFIX: &str = "XB1";
 const HASH_HEX: usize = 64;
+/// The lengths of id and secret in the tokens that masters make.
+const ID_HEX: usize = 10;
+const SECRET_HEX: usize = 40;
+/// How the full form of a k3s token begins.
+const K3S_PREFIX: &str = "K10";
 
 /// The parts of a join token. `Debug` hides the secret.
 #[derive(Clone, PartialEq, Eq)]
@@ -33,6 +38,12 @@ pub enum TokenError {
     /// Id or secret are missing, or hold other than lower-case letters and digits.
     #[error("the join token's part after `::` is not <id>.<secret>: was the token copied whole?")]
     Credential,
+    /// It is only the beginning of a token.
+    #[error("the join token is cut short: copy all of its {} characters", PREFIX.len() + HASH_HEX + ID_HEX + SECRET_HEX + "::.".len())]
+    Truncated,
+    /// It has the form of a k3s token.
+    #[error("this is a k3s token, and Xebec cannot join a k3s cluster: its own join tokens begin with {PREFIX}")]
+    K3s,
 }
 
 impl JoinToken {
@@ -57,8 +68,15 @@ impl FromStr for JoinToken {
     type Err = TokenError;
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        let (hash, credential) =
-            text.trim().strip_prefix(PREFIX).and_then(|rest| rest.split_once("::")).ok_or(TokenError::Form)?;
+        let text = text.trim();
+        if text.starts_with(K3S_PREFIX) && text.contains("::") {
+            return Err(TokenError::K3s);
+        }
+        let rest = text.strip_prefix(PREFIX).ok_or(TokenError::Form)?;
+        if is_truncated(rest) {
+            return Err(TokenError::Truncated);
+        }
+        let (hash, credential) = rest.split_once("::").ok_or(TokenError::Form)?;
         let ca_hash = unhex(hash).ok_or(TokenError::Hash)?;
         let (id, secret) = credential.split_once('.').ok_or(TokenError::Credential)?;
         if !is_word(id) || !is_word(secret) {
@@ -66,6 +84,13 @@ impl FromStr for JoinToken {
         }
         Ok(Self { ca_hash, id: id.to_owned(), secret: secret.to_owned() })
     }
+}
+
+/// Whether what follows the prefix has the form of a token up to its end, and ends too early.
+fn is_truncated(rest: &str) -> bool {
+    let form = format!("{}::{}.{}", "x".repeat(HASH_HEX), "x".repeat(ID_HEX), "x".repeat(SECRET_HEX));
+    let fits = |(found, wanted): (u8, u8)| if wanted == b'x' { found.is_ascii_hexdigit() } else { found == wanted };
+    rest.len() < form.len() && rest.bytes().zip(form.bytes()).all(fits)
 }
 
 fn is_word(text: &str) -> bool {
@@ -108,11 +133,13 @@ mod tests {
         let hash = "ab".repeat(32);
         let check = |text: &str, expect| assert_eq!(text.parse::<JoinToken>(), Err(expect), "{text}");
         check("", TokenError::Form);
-        check("K10abc::a.b", TokenError::Form);
+        check("K10abc::a.b", TokenError::K3s);
+        check(&format!("K10{hash}::server:password"), TokenError::K3s);
+        check("password", TokenError::Form);
         check(&format!("XB1{hash}:a.b"), TokenError::Form);
         check("XB1abc::a.b", TokenError::Hash);
         check(&format!("XB1{}::a.b", "+a".repeat(32)), TokenError::Hash);
-        check(&format!("XB1{hash}::ab"), TokenError::Credential);
+        check(&format!("XB1{hash}::xy"), TokenError::Credential);
         check(&format!("XB1{hash}::.b"), TokenError::Credential);
         check(&format!("XB1{hash}::a."), TokenError::Credential);
         check(&format!("XB1{hash}::a.B"), TokenError::Credential);
@@ -121,5 +148,15 @@ mod tests {
     #[test]
     fn debug_hides_the_secret() {
         assert!(!format!("{:?}", sample()).contains("s3cret"));
+    }
+
+    #[test]
+    fn a_token_that_is_cut_short_anywhere_is_recognised() {
+        let whole = JoinToken { id: hex(&[1; 5]), secret: hex(&[0xc2; 20]), ..sample() }.reveal();
+        assert!(whole.parse::<JoinToken>().is_ok());
+        for length in PREFIX.len()..whole.len() {
+            assert_eq!(whole[..length].parse::<JoinToken>(), Err(TokenError::Truncated), "{length}");
+        }
+        assert!(TokenError::Truncated.to_string().contains(&whole.len().to_string()));
     }
 }

@@ -20,7 +20,6 @@ use xebec_node_agent::{
 };
 
 use super::address_change::{self, DetectedAddresses};
-use super::server::without_secret;
 use super::signals::Signals;
 use super::{host, kubelet_options, log, notify};
 use crate::args::{AgentArguments, RegistryArguments, Span};
@@ -284,11 +283,7 @@ fn numa_memory(policy: Option<String>, reserved: &[String]) -> Result<Option<Res
 /// Checked here, so that a broken one is refused before anything starts.
 fn token(direct: Option<&str>, file: Option<&std::path::Path>) -> Result<Option<String>, SettingsError> {
     let token = settings::token(direct, file)?;
-    let expected = "a join token; `xebec token create --role agent` on a master prints one";
-    let check = |text: &String| {
-        settings::parse::<xebec_proto::token::JoinToken>("token", text, expected).map_err(without_secret)
-    };
-    token.as_ref().map(check).transpose()?;
+    token.as_deref().map(|text| settings::join_token(text, "agent")).transpose()?;
     Ok(token)
 }
 
