@@ -61,6 +61,13 @@ pub(crate) struct ServerArguments {
     #[arg(long = "tls-san", env = "XEBEC_TLS_SAN", value_name = "NAME", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "yaml::texts")]
     pub(crate) tls_san: Vec<String>,
+    /// Issuer of ServiceAccount tokens; further ones are accepted too [default: the URL of the Service `kubernetes`]
+    #[arg(long, env = "XEBEC_SERVICE_ACCOUNT_ISSUER", value_name = "URL", value_delimiter = ',')]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "yaml::texts")]
+    pub(crate) service_account_issuer: Vec<String>,
+    /// Where OpenID Connect clients are told to find the public keys of ServiceAccount tokens [default: at this master]
+    #[arg(long, env = "XEBEC_SERVICE_ACCOUNT_JWKS_URI", value_name = "URL")]
+    pub(crate) service_account_jwks_uri: Option<String>,
     /// How often nodes say that they live, 1s to 4s; more saves the masters of thousands of nodes CPU time [default: 1s]
     #[arg(long, env = "XEBEC_NODE_HEARTBEAT_INTERVAL", value_name = "TIME")]
     pub(crate) node_heartbeat_interval: Option<Span>,

@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use xebec_api::family::Cidrs;
 use xebec_api::network_settings::Encryption;
 use xebec_control_plane::audit::{AuditConfig, AuditDestination};
+use xebec_control_plane::authn::service_account::Issuers;
 use xebec_control_plane::server::{Join, Master, ServerConfig, Timing};
 use xebec_proto::session::HeartbeatInterval;
 
@@ -74,6 +75,7 @@ fn config(settings: ServerArguments) -> Result<ServerConfig> {
         join: join(&settings)?,
         timing: timing(&settings)?,
         audit: audit(&settings),
+        service_account_issuers: issuers(&settings)?,
         snapshots: snapshots::config(&settings)?,
         store_quota: settings.store_quota.as_deref().map_or(Ok(defaults.store_quota), |text| {
             settings::parse("store-quota", text, "a size of at least 1Mi, such as 4Gi, or `off`")
@@ -92,6 +94,29 @@ fn config(settings: ServerArguments) -> Result<ServerConfig> {
 
 fn encryption(given: Option<&str>) -> Result<Option<Encryption>, SettingsError> {
     given.map(|text| settings::parse("network-encryption", text, "`wireguard` or `none`")).transpose()
+}
+
+/// As in kube-apiserver, an issuer may be any name; one with a colon must be a URL.
+fn issuers(settings: &ServerArguments) -> Result<Issuers, SettingsError> {
+    let (names, jwks_uri) = (settings.service_account_issuer.clone(), settings.service_account_jwks_uri.clone());
+    let wrong = |flag, value: &str, expected| SettingsError::Value { flag, value: value.to_owned(), expected };
+    let url = |text: &str| text.parse::<http::Uri>().ok().filter(|url| url.scheme().is_some() && !text.contains('#'));
+    let is_name = |name: &str| !name.is_empty() && !name.contains(|c: char| c == ':' || c.is_whitespace());
+    if let Some(name) = names.iter().find(|name| !is_name(name) && url(name).is_none_or(|url| url.query().is_some())) {
+        return Err(wrong(
+            "service-account-issuer",
+            name,
+            "a URL without query or fragment, such as https://oidc.example",
+        ));
+    }
+    if let Some(uri) = jwks_uri.as_deref().filter(|uri| url(uri).is_none_or(|url| url.scheme_str() != Some("https"))) {
+        return Err(wrong(
+            "service-account-jwks-uri",
+            uri,
+            "an https URL, such as https://oidc.example/openid/v1/jwks",
+        ));
+    }
+    Ok(Issuers { names, jwks_uri })
 }
 
 /// The two times of the masters among themselves, which must go together.
@@ -145,12 +170,7 @@ fn join(settings: &ServerArguments) -> Result<Option<Join>, SettingsError> {
         (None, None) => Ok(None),
         (Some(server), Some(token)) => Ok(Some(Join {
             server: settings::parse("server", server, "the address of a master, for example https://10.0.0.1:6443")?,
-            token: settings::parse(
-                "token",
-                &token,
-                "a join token; `xebec token create --role server` on a master prints one",
-            )
-            .map_err(without_secret)?,
+            token: settings::join_token(&token, "server")?,
         })),
         (Some(_), None) => Err(SettingsError::Missing {
             flag: "token",
@@ -162,7 +182,7 @@ fn join(settings: &ServerArguments) -> Result<Option<Join>, SettingsError> {
     }
 }
 
-/// A token that is nearly right holds most of a secret.
+/// For values that may contain a password.
 pub(super) fn without_secret(error: SettingsError) -> SettingsError {
     match error {
         SettingsError::Value { flag, expected, .. } => {
@@ -264,5 +284,38 @@ mod tests {
         let broken = ServerArguments { token: Some("XB1secret".to_owned()), ..half };
         let error = config(broken).expect_err("refused").to_string();
         assert!(error.starts_with("--token") && !error.contains("XB1secret"), "{error}");
+    }
+
+    #[test]
+    fn a_k3s_token_and_a_truncated_token_each_have_their_own_message() {
+        let refusal = |token: String| {
+            let joins =
+                ServerArguments { server: Some("https://m1:6443".to_owned()), token: Some(token), ..settings() };
+            config(joins).expect_err("refused").to_string()
+        };
+        let hash = "ab".repeat(32);
+        let k3s = refusal(format!("K10{hash}::server:hunter2"));
+        assert!(k3s.starts_with("--token: this is a k3s token") && !k3s.contains("hunter2"), "{k3s}");
+        let short = refusal(format!("XB1{hash}::0123456789.c0ffee"));
+        assert!(short.starts_with("--token: the join token is cut short") && !short.contains("c0ffee"), "{short}");
+    }
+
+    #[test]
+    fn issuer_and_jwks_uri_are_validated() {
+        let read = |names: &[&str], uri: Option<&str>| {
+            let service_account_issuer = names.iter().map(|name| (*name).to_owned()).collect();
+            let service_account_jwks_uri = uri.map(str::to_owned);
+            let read = config(ServerArguments { service_account_issuer, service_account_jwks_uri, ..settings() });
+            read.map(|config| config.service_account_issuers).map_err(|error| error.to_string())
+        };
+        let good = read(&["https://oidc.example/c1", "former"], Some("https://oidc.example/keys")).expect("valid");
+        assert_eq!(good.current(), "https://oidc.example/c1");
+        assert_eq!(good.jwks_uri.as_deref(), Some("https://oidc.example/keys"));
+        for name in ["", "a b", "oidc.example:443", "https://oidc.example?a", "https://oidc.example#a"] {
+            assert!(read(&[name], None).expect_err(name).starts_with("--service-account-issuer"), "{name}");
+        }
+        for uri in ["", "keys", "http://oidc.example/keys"] {
+            assert!(read(&[], Some(uri)).expect_err(uri).starts_with("--service-account-jwks-uri"), "{uri}");
+        }
     }
 }

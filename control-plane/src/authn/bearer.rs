@@ -15,7 +15,7 @@ use xebec_proto::headers::words;
 use super::bootstrap_token::{self, BootstrapToken};
 use super::jwt;
 use super::service_account::verify::Refusal;
-use super::service_account::{ISSUER, ServiceAccountTokens, TokenHolder};
+use super::service_account::{ServiceAccountTokens, TokenHolder};
 use crate::cache::Cache;
 
 /// A token as the name of a WebSocket's protocol: browsers can set no other header of one.
@@ -85,13 +85,15 @@ impl BearerTokens {
             return Ok(self.accounts.verify(token, audiences, now)?);
         }
         let token = BootstrapToken::parse(token).ok_or(BearerRefusal::Form)?;
-        if !audiences.is_empty() && !audiences.iter().any(|audience| audience == ISSUER) {
-            return Err(BearerRefusal::Audience);
-        }
+        let issuers = self.accounts.issuers();
+        let audience = match audiences {
+            [] => issuers.current(),
+            _ => audiences.iter().find(|audience| issuers.contains(audience)).ok_or(BearerRefusal::Audience)?.as_str(),
+        };
         let stored = self.cache.get(&SECRET, Some(bootstrap_token::NAMESPACE), &token.secret_name());
         let secret = stored.and_then(|stored| stored.object.decode().ok());
         let user = secret.and_then(|secret| token.holder(&secret, now)).ok_or(BearerRefusal::Bootstrap)?;
-        Ok(TokenHolder { user, audiences: vec![ISSUER.to_owned()] })
+        Ok(TokenHolder { user, audiences: vec![audience.to_owned()] })
     }
 }
 

@@ -1,4 +1,4 @@
-//! JSON Web Tokens in the one form that the cluster makes and takes: compact, ES256, one key.
+//! JSON Web Tokens in the one form that the cluster makes and takes: compact and ES256.
 //!
 //! Such a token is three parts of base64 and a signature of 64 bytes, which is the form that ring gives. A token whose header
 //! names another algorithm or key is refused before anything else of it is read, so the header decides nothing.
@@ -79,6 +79,11 @@ impl TokenKey {
         Ok(Self { id: URL_SAFE_NO_PAD.encode(digest), pair, random })
     }
 
+    /// The `kid` of its tokens.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
     /// A token that says this.
     pub fn sign(&self, claims: &impl Serialize) -> Result<String, KeyError> {
         let header = Header { alg: "ES256".to_owned(), kid: self.id.clone() };
@@ -109,10 +114,15 @@ impl TokenKey {
 
     /// The public key as a JSON Web Key Set (RFC 7517).
     pub fn key_set(&self) -> Value {
+        json!({"keys": [self.public_key()]})
+    }
+
+    /// The public key as a JSON Web Key.
+    pub fn public_key(&self) -> Value {
         let point = self.pair.public_key().as_ref();
         let coordinate = |from: usize| point.get(from..from + COORDINATE).map(|bytes| URL_SAFE_NO_PAD.encode(bytes));
         let (x, y) = (coordinate(1), coordinate(POINT - COORDINATE));
-        json!({"keys": [{"use": "sig", "kty": "EC", "kid": self.id, "crv": "P-256", "alg": "ES256", "x": x, "y": y}]})
+        json!({"use": "sig", "kty": "EC", "kid": self.id, "crv": "P-256", "alg": "ES256", "x": x, "y": y})
     }
 }
 
@@ -125,6 +135,11 @@ impl std::fmt::Debug for TokenKey {
 /// Whether a bearer token has the form of a JSON Web Token at all.
 pub fn looks_like_one(token: &str) -> bool {
     token.split('.').count() == 3
+}
+
+/// The key that a token's header names. Nothing is verified.
+pub fn key_id(token: &str) -> Option<String> {
+    parse::<Header>(token.split_once('.')?.0).ok().map(|header| header.kid)
 }
 
 fn parse<T: DeserializeOwned>(part: &str) -> Result<T, JwtError> {

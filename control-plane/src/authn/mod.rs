@@ -16,6 +16,7 @@ pub mod credentials;
 pub mod impersonation;
 pub mod jwt;
 pub mod service_account;
+pub(crate) mod token_secrets;
 
 pub use crate::request::user;
 pub use authenticator::{Authenticator, Impersonator};

@@ -95,9 +95,24 @@ impl Admitter {
         now: Timestamp,
     ) -> Result<JoinResponse, AdmitError> {
         check_name(role, asked, facts)?;
-        let signer = Signer { role, asked, now };
+        self.respond(&Signer { role, asked, now, at_least: now }, facts)
+    }
+
+    /// Signs a node's next certificate. It ends no earlier than the one that the node has, which ends at `until`: if this master's clock is
+    /// behind, the node would otherwise be left with an expired certificate once the clock is corrected.
+    pub fn renew(
+        &self,
+        asked: &JoinRequest,
+        facts: &ClusterFacts,
+        now: Timestamp,
+        until: Timestamp,
+    ) -> Result<JoinResponse, AdmitError> {
+        self.respond(&Signer { role: TokenRole::Agent, asked, now, at_least: until }, facts)
+    }
+
+    fn respond(&self, signer: &Signer<'_>, facts: &ClusterFacts) -> Result<JoinResponse, AdmitError> {
         let authorities = self.pki.authorities();
-        let client = signer.sign(&authorities.client, Purpose::Client, &asked.client_csr, Vec::new())?;
+        let client = signer.sign(&authorities.client, Purpose::Client, &signer.asked.client_csr, Vec::new())?;
         let mut response = JoinResponse {
             cluster_id: facts.cluster_id.clone(),
             client_certificate: client,
@@ -109,14 +124,13 @@ impl Admitter {
             service_cidr_v6: facts.service_cidr.text(Family::V6),
             ..JoinResponse::default()
         };
-        if role == TokenRole::Server {
-            self.add_server(&signer, facts, &authorities, &mut response)?;
+        if signer.role == TokenRole::Server {
+            Self::add_server(signer, facts, &authorities, &mut response)?;
         }
         Ok(response)
     }
 
     fn add_server(
-        &self,
         signer: &Signer<'_>,
         facts: &ClusterFacts,
         authorities: &Authorities,
@@ -139,7 +153,7 @@ impl Admitter {
         response.front_proxy_ca = authorities.front_proxy.bundle();
         response.front_proxy_ca_key = authorities.front_proxy.key_pem();
         response.supersedes.clone_from(&facts.supersedes);
-        response.service_account_key.clone_from(&self.pki.service_account_key);
+        response.service_account_key = authorities.token_keys.to_pem();
         Ok(())
     }
 }
@@ -148,6 +162,8 @@ struct Signer<'a> {
     role: TokenRole,
     asked: &'a JoinRequest,
     now: Timestamp,
+    /// The certificates end no earlier.
+    at_least: Timestamp,
 }
 
 impl Signer<'_> {
@@ -156,7 +172,7 @@ impl Signer<'_> {
         let key = request::public_key(csr, &user, group)
             .map_err(|source| AdmitError::Request { purpose: purpose_word(purpose), source })?;
         let leaf = Leaf { common_name: user, organization: Some(group.to_owned()), addresses, member: None, purpose };
-        Ok(by.sign(&leaf, &key, self.now)?)
+        Ok(by.sign_until(&leaf, &key, self.now, self.at_least)?)
     }
 }
 

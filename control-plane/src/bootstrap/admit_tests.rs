@@ -93,3 +93,16 @@ fn a_name_that_is_taken_or_no_name_is_refused() {
         assert!(matches!(refused, Err(AdmitError::Name { .. })), "{name}");
     }
 }
+
+#[test]
+fn a_renewal_by_a_clock_that_is_behind_does_not_shorten_a_certificate() {
+    let (_dir, admitter) = admitter();
+    let until = Timestamp::now() + jiff::SignedDuration::from_hours(100 * 24);
+    let ends = |now| {
+        let given = admitter.renew(&request(TokenRole::Agent, "n1"), &facts(), now, until).unwrap();
+        let leaf = &tls::certificates(given.client_certificate.as_bytes()).unwrap()[0];
+        ClientCertificate::read(leaf).unwrap().not_after.as_second()
+    };
+    assert_eq!(ends(Timestamp::UNIX_EPOCH), until.as_second());
+    assert!(ends(Timestamp::now()) > until.as_second());
+}

@@ -76,7 +76,7 @@ impl BootstrapService {
             ));
         }
         let facts = self.facts.facts(TokenRole::Agent, &asked.name);
-        let given = self.sign(TokenRole::Agent, asked, ClusterFacts { name_taken: false, ..facts })?;
+        let given = self.admitter.renew(asked, &facts, Timestamp::now(), shown.not_after).map_err(admit_status)?;
         let renewed = self.names.renew(&asked.name, &shown.key, &key_of(&given)?, Instant::now() + DEADLINE).await;
         renewed.map_err(names_status)?;
         Ok(given)

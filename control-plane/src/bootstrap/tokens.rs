@@ -99,6 +99,18 @@ impl Tokens {
         Ok(outcome.responses.iter().any(|response| matches!(response, OpResponse::Deleted { count: 1 })))
     }
 
+    /// Removes all of them.
+    pub async fn delete_all(&self, deadline: Instant) -> Result<(), TokensError> {
+        for tokens in self.list(deadline).await?.chunks(MAX_TOKENS) {
+            let success = tokens.iter().map(|token| Op::Delete { key: key(&token.id) }).collect();
+            self.store
+                .txn(Txn { compares: Vec::new(), success, failure: Vec::new() }, deadline)
+                .await
+                .map_err(writing)?;
+        }
+        Ok(())
+    }
+
     /// Whether a joiner may join with this, as of now: a token that was deleted anywhere is refused here.
     pub async fn check(&self, id: &str, secret: &str, role: TokenRole, deadline: Instant) -> Result<(), TokensError> {
         self.store.read_barrier(deadline).await.map_err(reading)?;

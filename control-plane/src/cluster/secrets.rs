@@ -55,6 +55,15 @@ impl ClusterService {
         until_led(may_forward, |deadline| self.change_secrets_once(change, may_forward, deadline)).await
     }
 
+    /// On the leader: has Secrets rewritten with a new key, if they are encrypted.
+    pub(super) async fn rotate_secrets_key(&self, deadline: Instant) -> Result<(), Status> {
+        let (policy, _) = Policy::read(&self.store.state()).map_err(unreadable)?;
+        match policy.key_in_use() {
+            Some(_) => self.change_secrets_once(SecretsChange::RotateKeys, false, deadline).await,
+            None => Ok(()),
+        }
+    }
+
     async fn change_secrets_once(
         &self,
         change: SecretsChange,

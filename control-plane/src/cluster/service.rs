@@ -46,6 +46,7 @@ const JOIN_DEADLINE: Duration = Duration::from_secs(60);
 /// To reach the leader; who is there answers sooner.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_DESCRIPTION: usize = 256;
+const TOKEN_ROLES: [TokenRole; 2] = [TokenRole::Server, TokenRole::Agent];
 
 /// The Cluster service of one master.
 pub struct ClusterService {
@@ -118,6 +119,16 @@ impl ClusterService {
             leader_address(&self.store.status()).ok_or_else(|| Status::unavailable("there is no leader now"))?;
         let mut leader = self.masters.cluster(&address, LEADER_TIMEOUT).await?;
         Ok(leader.add_member(forwarded(member, JOIN_DEADLINE)).await?.into_inner())
+    }
+
+    /// The roles whose join tokens the caller may use a verb on: all if `access` is allowed, else those that a rule names.
+    fn token_roles<T>(&self, request: &Request<T>, access: Access<'_>) -> Result<Vec<TokenRole>, Status> {
+        let Err(refusal) = require(&*self.authorizer, request, access) else { return Ok(TOKEN_ROLES.to_vec()) };
+        let is_named = |role: &TokenRole| {
+            require(&*self.authorizer, request, token_access(access.verb, Some(role.word()))).is_ok()
+        };
+        let roles: Vec<TokenRole> = TOKEN_ROLES.into_iter().filter(is_named).collect();
+        if roles.is_empty() { Err(refusal) } else { Ok(roles) }
     }
 
     fn members(&self) -> AddMemberResponse {
@@ -253,10 +264,10 @@ impl Cluster for ClusterService {
         &self,
         request: Request<CreateTokenRequest>,
     ) -> Result<Response<CreateTokenResponse>, Status> {
-        require(&*self.authorizer, &request, Access::cluster("create", "tokens"))?;
+        let role = TokenRole::from_wire(request.get_ref().role());
+        require(&*self.authorizer, &request, token_access("create", role.map(TokenRole::word)))?;
+        let role = role.ok_or_else(|| Status::invalid_argument("role must be server or agent"))?;
         let asked = request.into_inner();
-        let role = TokenRole::from_wire(asked.role())
-            .ok_or_else(|| Status::invalid_argument("role must be server or agent"))?;
         if asked.description.len() > MAX_DESCRIPTION {
             return Err(Status::invalid_argument(format!("a description has at most {MAX_DESCRIPTION} bytes")));
         }
@@ -266,9 +277,10 @@ impl Cluster for ClusterService {
     }
 
     async fn list_tokens(&self, request: Request<ListTokensRequest>) -> Result<Response<ListTokensResponse>, Status> {
-        require(&*self.authorizer, &request, Access::cluster("list", "tokens"))?;
+        let roles = self.token_roles(&request, token_access("list", None))?;
         let now = Timestamp::now();
-        let found = self.tokens.list(Instant::now() + DEADLINE).await.map_err(tokens_status)?;
+        let mut found = self.tokens.list(Instant::now() + DEADLINE).await.map_err(tokens_status)?;
+        found.retain(|token| roles.contains(&token.role));
         Ok(Response::new(ListTokensResponse { tokens: found.iter().map(|token| token.to_wire(now)).collect() }))
     }
 
@@ -276,11 +288,15 @@ impl Cluster for ClusterService {
         &self,
         request: Request<DeleteTokenRequest>,
     ) -> Result<Response<DeleteTokenResponse>, Status> {
-        let access = Access { name: Some(&request.get_ref().id), ..Access::cluster("delete", "tokens") };
-        require(&*self.authorizer, &request, access)?;
-        let id = request.into_inner().id;
-        let deleted = self.tokens.delete(&id, Instant::now() + DEADLINE).await.map_err(tokens_status)?;
-        if deleted {
+        let (id, deadline) = (&request.get_ref().id, Instant::now() + DEADLINE);
+        let roles = self.token_roles(&request, token_access("delete", Some(id)))?;
+        if roles != TOKEN_ROLES {
+            let all = self.tokens.list(deadline).await.map_err(tokens_status)?;
+            if let Some(token) = all.iter().find(|token| token.id == *id) {
+                require(&*self.authorizer, &request, token_access("delete", Some(token.role.word())))?;
+            }
+        }
+        if self.tokens.delete(id, deadline).await.map_err(tokens_status)? {
             Ok(Response::new(DeleteTokenResponse {}))
         } else {
             Err(Status::not_found(format!("there is no token {id}")))
@@ -424,6 +440,11 @@ fn store_member(asked: &AddMemberRequest) -> Result<xebec_store::Member, Status>
     Ok(xebec_store::Member { id, name, peer_address, api_address })
 }
 
+/// A token's role counts as its name, so that `resourceNames: [agent]` grants nothing on server tokens, which yield every key.
+fn token_access<'a>(verb: &'a str, name: Option<&'a str>) -> Access<'a> {
+    Access { name, ..Access::cluster(verb, "tokens") }
+}
+
 fn token_life(seconds: u64) -> Result<SignedDuration, Status> {
     if seconds == 0 {
         return Ok(DEFAULT_TTL);
@@ -432,7 +453,7 @@ fn token_life(seconds: u64) -> Result<SignedDuration, Status> {
     life.ok_or_else(|| Status::invalid_argument("a join token lives for a year at most"))
 }
 
-fn tokens_status(error: TokensError) -> Status {
+pub(super) fn tokens_status(error: TokensError) -> Status {
     match error {
         TokensError::Store { source, .. } => store_status(source),
         TokensError::TooMany => Status::resource_exhausted(error.to_string()),

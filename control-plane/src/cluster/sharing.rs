@@ -17,6 +17,7 @@ pub(super) const SHARING: Duration = Duration::from_secs(4);
 /// What masters of older releases cannot do.
 pub(super) const NO_READER: &str = "cannot read encrypted Secrets";
 pub(super) const NO_FOLLOWER: &str = "cannot replace certificate authorities";
+pub(super) const NO_TOKEN_KEY: &str = "cannot rotate the key of ServiceAccount tokens";
 
 /// What masters are given.
 #[derive(Clone, Copy)]
@@ -46,7 +47,11 @@ impl ClusterService {
                 (self.masters.share_secrets_keys(address, is_given.then_some(key)).await.map(drop), NO_READER)
             }
             Keys::OfAuthorities(new) => {
-                (self.masters.share_authorities(address, is_given.then_some(new)).await.map(drop), NO_FOLLOWER)
+                let kept = self.masters.share_authorities(address, is_given.then_some(new)).await;
+                if is_given && kept.as_ref().is_ok_and(|kept| kept.token_keys.signer_id().is_none()) {
+                    return Err(Status::failed_precondition(too_old(&member.name, NO_TOKEN_KEY)));
+                }
+                (kept.map(drop), NO_FOLLOWER)
             }
         };
         shared.map_err(|status| refused(&member.name, lack, &status))

@@ -62,6 +62,8 @@ pub struct HeldCertificate {
     pub authority: Option<[u8; 32]>,
     /// By which authorities the node knows masters: one SHA-256 for all of them.
     pub trusted: Option<[u8; 32]>,
+    /// During a rotation: whether the tokens of its pods are signed by the new ServiceAccount key.
+    pub tokens_renewed: bool,
 }
 
 impl HeldCertificate {
@@ -70,7 +72,7 @@ impl HeldCertificate {
         let validity = Validity { from: told.valid_from, until: told.valid_until };
         let hash = |bytes: &[u8]| <[u8; 32]>::try_from(bytes).ok();
         let (authority, trusted) = (hash(&told.authority_sha256), hash(&told.trusted_sha256));
-        Some(Self { validity, sha256: hash(&told.sha256)?, authority, trusted })
+        Some(Self { validity, sha256: hash(&told.sha256)?, authority, trusted, tokens_renewed: told.tokens_renewed })
     }
 }
 
@@ -381,7 +383,8 @@ mod tests {
         };
         let held = HeldCertificate::read(&told).unwrap();
         let validity = Validity { from: 1, until: 2 };
-        let expected = HeldCertificate { validity, sha256: [7; 32], authority: None, trusted: Some([9; 32]) };
+        let trusted = Some([9; 32]);
+        let expected = HeldCertificate { validity, sha256: [7; 32], authority: None, trusted, tokens_renewed: false };
         assert_eq!(held, expected);
         liveness.set_certificate("n1", held);
         liveness.disconnected("n1", 1);

@@ -6,7 +6,8 @@
 //! | `serving-ca.key` | the key of the first |
 //! | `serving-ca.next` | the authority that is to sign next, with its key; only while they are replaced |
 //!
-//! The same for `client-ca`, `peer-ca` and `front-proxy-ca`.
+//! The same for `client-ca`, `peer-ca` and `front-proxy-ca`. The key of ServiceAccount tokens is replaced with them:
+//! `service-account.key` has the key that signs, followed by any other that is accepted, and `service-account.next` the one to come.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,11 @@ use xebec_proto::v1::AuthorityKeys;
 
 use super::leaf::Purpose;
 use super::{Authority, PkiError, files};
+use crate::authn::jwt::TokenKey;
+use crate::authn::service_account::TokenKeys;
+
+pub(super) const SERVICE_ACCOUNT_KEY: &str = "service-account.key";
+const NEXT_SERVICE_ACCOUNT_KEY: &str = "service-account.next";
 
 /// What a master has certificates for.
 pub(super) const PURPOSES: [Purpose; 4] = [Purpose::Serving, Purpose::Client, Purpose::Peer, Purpose::FrontProxy];
@@ -32,6 +38,8 @@ pub struct Authorities {
     pub peer: Authority,
     /// Signs who may speak for others to servers of aggregated APIs. Apart from `client`, for else every caller might.
     pub front_proxy: Authority,
+    /// Sign and verify ServiceAccount tokens. Empty in successors made by a release that does not rotate them.
+    pub token_keys: TokenKeys,
 }
 
 impl fmt::Debug for Authorities {
@@ -43,21 +51,33 @@ impl fmt::Debug for Authorities {
 impl Authorities {
     /// Those of a new cluster.
     pub fn create(cluster_id: &str, now: Timestamp) -> Result<Self, PkiError> {
-        Self::each(|purpose| Authority::create(&format!("xebec-{}@{cluster_id}", authority_name(purpose)), now))
+        Self::each(|purpose| Authority::create(&format!("xebec-{}@{cluster_id}", authority_name(purpose)), now))?
+            .with_new_token_key()
     }
 
     /// New ones that can take the place of these.
     pub fn successors(&self, now: Timestamp) -> Result<Self, PkiError> {
-        Self::each(|purpose| self.of(purpose).successor(now))
+        Self::each(|purpose| self.of(purpose).successor(now))?.with_new_token_key()
     }
 
-    /// What `one` gives for each purpose.
+    fn with_new_token_key(self) -> Result<Self, PkiError> {
+        self.with_token_keys(&TokenKey::new_pem().map_err(PkiError::certificate("service account key"))?)
+    }
+
+    /// The same, with the token keys of this PEM text.
+    pub(super) fn with_token_keys(self, pem: &str) -> Result<Self, PkiError> {
+        let token_keys = TokenKeys::from_pem(pem).map_err(|_| PkiError::TokenKey)?;
+        Ok(Self { token_keys, ..self })
+    }
+
+    /// What `one` gives for each purpose, without token keys.
     pub fn each<E>(mut one: impl FnMut(Purpose) -> Result<Authority, E>) -> Result<Self, E> {
         Ok(Self {
             client: one(Purpose::Client)?,
             peer: one(Purpose::Peer)?,
             front_proxy: one(Purpose::FrontProxy)?,
             serving: one(Purpose::Serving)?,
+            token_keys: TokenKeys::default(),
         })
     }
 
@@ -78,7 +98,8 @@ impl Authorities {
 
     /// Whether the same sign, and the same are trusted.
     pub fn are(&self, others: &Self) -> bool {
-        PURPOSES.into_iter().all(|purpose| self.of(purpose).trusted() == others.of(purpose).trusted())
+        self.token_keys == others.token_keys
+            && PURPOSES.into_iter().all(|purpose| self.of(purpose).trusted() == others.of(purpose).trusted())
     }
 
     /// Whether one that signs [is ending](Authority::is_ending).
@@ -93,12 +114,13 @@ impl Authorities {
             client: keyed(&self.client),
             peer: keyed(&self.peer),
             front_proxy: keyed(&self.front_proxy),
+            service_account: self.token_keys.signer().to_pem(),
         }
     }
 
     /// Those that another master has [revealed](Self::reveal).
     pub fn from_keys(keys: &AuthorityKeys) -> Result<Self, PkiError> {
-        Self::each(|purpose| {
+        let given = Self::each(|purpose| {
             let text = match purpose {
                 Purpose::Serving => &keys.serving,
                 Purpose::Client => &keys.client,
@@ -106,7 +128,8 @@ impl Authorities {
                 Purpose::FrontProxy => &keys.front_proxy,
             };
             Authority::from_pem(text, text)
-        })
+        })?;
+        if keys.service_account.is_empty() { Ok(given) } else { given.with_token_keys(&keys.service_account) }
     }
 
     pub(super) fn load(directory: &Path) -> Result<Self, PkiError> {
@@ -120,7 +143,8 @@ impl Authorities {
                 Some(next) => Authority::from_pem(&certificates, &next.key_pem()),
                 None => Authority::from_pem(&certificates, &files::read(&key_file(directory, purpose))?),
             }
-        })
+        })?
+        .with_token_keys(&files::read(&directory.join(SERVICE_ACCOUNT_KEY))?)
     }
 
     pub(super) fn store(&self, directory: &Path) -> Result<(), PkiError> {
@@ -129,7 +153,7 @@ impl Authorities {
             files::write(&certificate_file(directory, purpose), authority.bundle().as_bytes())?;
             files::write(&key_file(directory, purpose), authority.key_pem().as_bytes())?;
         }
-        Ok(())
+        files::write(&directory.join(SERVICE_ACCOUNT_KEY), self.token_keys.to_pem().as_bytes())
     }
 
     /// Those that are to sign next, if there are any.
@@ -138,15 +162,21 @@ impl Authorities {
         if !next_file(directory, Purpose::Serving).exists() {
             return Ok(None);
         }
-        Self::each(|purpose| {
+        let next = Self::each(|purpose| {
             let text = files::read(&next_file(directory, purpose))?;
             Authority::from_pem(&text, &text)
-        })
-        .map(Some)
+        })?;
+        let token_key = directory.join(NEXT_SERVICE_ACCOUNT_KEY);
+        if token_key.exists() { next.with_token_keys(&files::read(&token_key)?).map(Some) } else { Ok(Some(next)) }
     }
 
     /// Stores these as those that are to sign next.
     pub(super) fn store_next(&self, directory: &Path) -> Result<(), PkiError> {
+        let token_key = directory.join(NEXT_SERVICE_ACCOUNT_KEY);
+        match self.token_keys.signer_id() {
+            Some(_) => files::write(&token_key, self.token_keys.signer().to_pem().as_bytes())?,
+            None => files::remove(&token_key)?,
+        }
         for purpose in PURPOSES.into_iter().rev() {
             files::write(&next_file(directory, purpose), keyed(self.of(purpose)).as_bytes())?;
         }
@@ -155,7 +185,8 @@ impl Authorities {
 
     /// Forgets who was to sign next.
     pub(super) fn remove_next(directory: &Path) -> Result<(), PkiError> {
-        PURPOSES.into_iter().try_for_each(|purpose| files::remove(&next_file(directory, purpose)))
+        PURPOSES.into_iter().try_for_each(|purpose| files::remove(&next_file(directory, purpose)))?;
+        files::remove(&directory.join(NEXT_SERVICE_ACCOUNT_KEY))
     }
 }
 

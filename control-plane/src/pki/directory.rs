@@ -17,7 +17,7 @@ use super::authorities::{Authorities, PURPOSES};
 use super::leaf::{Leaf, Purpose};
 use super::rotating::Rotating;
 use super::{Authority, PkiError, files, kubeconfig, renewal, secrets_keys, tls as own_tls};
-use crate::authn::jwt::TokenKey;
+use crate::authn::service_account::TokenKeys;
 use crate::authn::user::MASTERS;
 use crate::encryption::Keyring;
 
@@ -25,8 +25,6 @@ use crate::encryption::Keyring;
 const ADMIN: &str = "kubernetes-admin";
 /// Name of the admin's kubeconfig in the data directory.
 pub const KUBECONFIG: &str = "admin.kubeconfig";
-
-pub(super) const SERVICE_ACCOUNT_KEY: &str = "service-account.key";
 
 /// Whom a master is to servers of aggregated APIs, who believe it what it says of its callers.
 pub const FRONT_PROXY: &str = "front-proxy-client";
@@ -51,7 +49,8 @@ pub struct Pki {
     authorities: watch::Sender<Arc<Authorities>>,
     /// For the API's listener: whom it believes depends on them.
     api: watch::Sender<Arc<ServerConfig>>,
-    /// Signs the tokens of service accounts; the same on all masters.
+    /// The keys of ServiceAccount tokens as they were loaded.
+    #[deprecated(note = "a rotation replaces the keys; use `Pki::token_keys`")]
     pub service_account_key: String,
     /// What Secrets are encrypted with; the same on all masters.
     pub secrets_keys: Arc<Keyring>,
@@ -69,9 +68,8 @@ impl Pki {
     /// For the first master of a new cluster: authorities, and certificates of its own.
     pub fn create(data_dir: &Path, cluster_id: &str, names: &MasterNames, now: Timestamp) -> Result<Self, PkiError> {
         let authorities = Authorities::create(cluster_id, now)?;
-        let key = TokenKey::new_pem().map_err(PkiError::certificate("service account key"))?;
-        let directory = store_authorities(data_dir, &authorities, &key)?;
-        secrets_keys::write(&directory, &secrets_keys::first(&key)?)?;
+        let directory = store_authorities(data_dir, &authorities)?;
+        secrets_keys::write(&directory, &secrets_keys::first(&authorities.token_keys.to_pem())?)?;
         for purpose in PURPOSES {
             let keyed = authorities.of(purpose).issue(&own_leaf(names, purpose), now)?;
             write_keyed(&directory, purpose, &keyed)?;
@@ -87,8 +85,9 @@ impl Pki {
             client: Authority::from_pem(&given.client_ca, &given.client_ca_key)?,
             peer: Authority::from_pem(&given.peer_ca, &given.peer_ca_key)?,
             front_proxy: Authority::from_pem(&given.front_proxy_ca, &given.front_proxy_ca_key)?,
+            token_keys: TokenKeys::from_pem(&given.service_account_key).map_err(|_| PkiError::TokenKey)?,
         };
-        let directory = store_authorities(data_dir, &authorities, &given.service_account_key)?;
+        let directory = store_authorities(data_dir, &authorities)?;
         write_keyed(&directory, Purpose::Client, &joined.client)?;
         write_keyed(&directory, Purpose::Serving, joined.serving.as_ref().unwrap_or(&KeyedChain::default()))?;
         write_keyed(&directory, Purpose::Peer, joined.peer.as_ref().unwrap_or(&KeyedChain::default()))?;
@@ -100,8 +99,7 @@ impl Pki {
     /// For a master of a restored cluster: the authorities in `source`, and certificates of its own by them.
     pub fn take_over(data_dir: &Path, source: &Path, names: &MasterNames, now: Timestamp) -> Result<(), PkiError> {
         let authorities = Authorities::load(source)?;
-        let key = files::read(&source.join(SERVICE_ACCOUNT_KEY))?;
-        let directory = store_authorities(data_dir, &authorities, &key)?;
+        let directory = store_authorities(data_dir, &authorities)?;
         if let Some(next) = Authorities::load_next(source)? {
             next.store_next(&directory)?;
         }
@@ -116,14 +114,15 @@ impl Pki {
     }
 
     /// What an earlier run has left.
+    #[expect(deprecated, reason = "the field is filled for those who still read it")]
     pub fn load(data_dir: &Path) -> Result<Self, PkiError> {
         let directory = data_dir.join("pki");
         let rotating = |purpose| Rotating::new(&read_keyed(&directory, purpose)?);
         let (authorities, serving) = (Authorities::load(&directory)?, rotating(Purpose::Serving)?);
         Ok(Self {
             api: watch::Sender::new(own_tls::api_server(&authorities.client, serving.clone())?),
+            service_account_key: authorities.token_keys.to_pem(),
             authorities: watch::Sender::new(Arc::new(authorities)),
-            service_account_key: files::read(&directory.join(SERVICE_ACCOUNT_KEY))?,
             secrets_keys: Arc::new(secrets_keys::load(&directory)?),
             serving,
             client: rotating(Purpose::Client)?,
@@ -138,7 +137,12 @@ impl Pki {
         self.authorities.borrow().clone()
     }
 
-    /// The same for handshakes, each of which takes the newest.
+    /// The keys that sign and verify ServiceAccount tokens now.
+    pub fn token_keys(&self) -> TokenKeys {
+        self.authorities.borrow().token_keys.clone()
+    }
+
+    /// The authorities for handshakes, each of which takes the newest.
     pub(super) fn authorities_in_use(&self) -> watch::Receiver<Arc<Authorities>> {
         self.authorities.subscribe()
     }
@@ -244,17 +248,12 @@ fn own_leaf(names: &MasterNames, purpose: Purpose) -> Leaf {
     }
 }
 
-fn store_authorities(
-    data_dir: &Path,
-    authorities: &Authorities,
-    service_account_key: &str,
-) -> Result<PathBuf, PkiError> {
+fn store_authorities(data_dir: &Path, authorities: &Authorities) -> Result<PathBuf, PkiError> {
     let directory = data_dir.join("pki");
     files::create_directory(&directory)?;
     // A master that was removed may have some from then.
     Authorities::remove_next(&directory)?;
     authorities.store(&directory)?;
-    files::write(&directory.join(SERVICE_ACCOUNT_KEY), service_account_key.as_bytes())?;
     Ok(directory)
 }
 
@@ -299,7 +298,7 @@ mod tests {
         let loaded = Pki::load(new.path()).unwrap();
         assert_eq!(created.authorities().peer.hash(), loaded.authorities().peer.hash());
         assert_eq!(loaded.renew(&names(&["m9"]), Timestamp::now()).unwrap(), 0);
-        assert_eq!(created.service_account_key, loaded.service_account_key);
+        assert_eq!(created.token_keys(), loaded.token_keys());
         assert_eq!(created.secrets_keys.all(), loaded.secrets_keys.all());
     }
 

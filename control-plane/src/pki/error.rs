@@ -52,6 +52,9 @@ pub enum PkiError {
         #[source]
         source: TlsError,
     },
+    /// A key of ServiceAccount tokens is damaged or of another type.
+    #[error("the service account key (pki/service-account.key) is not an ECDSA P-256 key in PKCS#8 and PEM")]
+    TokenKey,
     /// A certificate's dates or names cannot be read.
     #[error("the {what} is not X.509")]
     Unreadable {

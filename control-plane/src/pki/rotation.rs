@@ -1,6 +1,6 @@
 //! How far the authorities are replaced, as all masters know it: one record in the store, and a mark of each master that has followed.
 //!
-//! | stage | trusted | signs | signs what the API shows |
+//! | stage | trusted | signs certificates and ServiceAccount tokens | signs what the API shows |
 //! | --- | --- | --- | --- |
 //! | trust | old and new | old | old |
 //! | renew | old and new | new | old |
@@ -19,6 +19,7 @@ use xebec_proto::v1::AuthorityStage;
 
 use super::leaf::Purpose;
 use super::{Authority, PkiError};
+use crate::authn::service_account::TokenKeys;
 
 /// Where the record lies. No API serves this place, and the watch cache ignores it.
 const PLACE: &str = "/authorities/rotation";
@@ -52,6 +53,15 @@ impl Stage {
         let signs = if self >= next_signs_from || present.is_ending(now) { next } else { present };
         let others = if self == Self::Drop { Vec::new() } else { [present.trusted(), next.trusted()].concat() };
         signs.beside(&others)
+    }
+
+    /// The keys of ServiceAccount tokens, which change with the authority of clients. Without a `next` key the present one stays.
+    pub(super) fn token_keys(self, present: &TokenKeys, next: &TokenKeys) -> TokenKeys {
+        match self {
+            Self::Drop if next.signer_id().is_some() => next.signer(),
+            Self::Trust | Self::Drop => present.followed_by(next),
+            Self::Renew | Self::Switch => next.followed_by(present),
+        }
     }
 
     /// Whether the old authorities sign no callers any more, but are trusted still.

@@ -1,13 +1,14 @@
 //! The keys that Secrets are encrypted with, beside the authorities: `secrets-<id>.key`, 64 hexadecimal digits each.
 //!
 //! The first one of a cluster follows from the key of its ServiceAccounts' tokens. So every master has it, whatever release it joined
-//! with, and so has every copy of `pki/`, however old. None is ever erased: backups may need it.
+//! with, and so has every copy of `pki/`, however old; it gets a file of its own before that key is rotated. None is ever erased:
+//! backups may need it.
 
 use std::path::{Path, PathBuf};
 
 use xebec_proto::tls;
 
-use super::directory::SERVICE_ACCOUNT_KEY;
+use super::authorities::SERVICE_ACCOUNT_KEY;
 use super::{Pki, PkiError, files};
 use crate::encryption::{Key, KeyId, Keyring};
 
@@ -22,7 +23,7 @@ impl Pki {
 
     /// What a cluster encrypts Secrets with until it changes keys.
     pub fn first_secrets_key(&self) -> Result<Key, PkiError> {
-        first(&self.service_account_key)
+        first(&self.token_keys().to_pem())
     }
 
     /// Keeps a key: on disk first, so that none is used that a crash could lose.

@@ -35,7 +35,12 @@ impl Pki {
             return Ok(false);
         }
         let authority = |purpose| rotation.stage.authority(purpose, present.of(purpose), next.of(purpose), now);
-        let wanted = Authorities::each(authority)?;
+        let token_keys = rotation.stage.token_keys(&present.token_keys, &next.token_keys);
+        let wanted = Authorities { token_keys, ..Authorities::each(authority)? };
+        if wanted.token_keys.signer_id() != present.token_keys.signer_id() {
+            // Secrets may be encrypted with the key that is derived from the outgoing one.
+            self.hold(self.first_secrets_key()?)?;
+        }
         wanted.store(&self.directory)?;
         if !wanted.are(&present) {
             self.put_to_use(wanted)?;
@@ -113,5 +118,44 @@ mod tests {
         own.trust(&first.newest().unwrap(), now).unwrap();
         let trusted = Pki::load(own_dir.path()).unwrap().authorities().peer.trusted();
         assert_eq!(trusted, [old.peer.certificate().clone(), next.peer.certificate().clone()]);
+    }
+
+    #[test]
+    fn the_token_key_is_accepted_then_signs_and_then_the_old_one_is_erased() {
+        let (dir, now) = (tempfile::tempdir().unwrap(), Timestamp::now());
+        let pki = Pki::create(dir.path(), "c1", &names(), now).unwrap();
+        let first_secrets_key = pki.first_secrets_key().unwrap().id();
+        // As in a cluster of an older release, which has no such file.
+        files::remove(&dir.path().join(format!("pki/secrets-{first_secrets_key}.key"))).unwrap();
+        let next = pki.authorities().successors(now).unwrap();
+        let (old, new) = (pki.token_keys(), next.token_keys.clone());
+        pki.prepare(&next).unwrap();
+        for (stage, expected) in [
+            (Stage::Trust, old.followed_by(&new)),
+            (Stage::Renew, new.followed_by(&old)),
+            (Stage::Switch, new.followed_by(&old)),
+            (Stage::Drop, new.clone()),
+            (Stage::Drop, new.clone()),
+        ] {
+            assert!(pki.follow(&Rotation { stage, to: next.id() }, now).unwrap());
+            let loaded = Pki::load(dir.path()).unwrap();
+            assert_eq!([pki.token_keys(), loaded.token_keys()], [expected.clone(), expected], "{stage:?}");
+            assert!(loaded.secrets_keys.ids().contains(&first_secrets_key), "{stage:?}");
+        }
+        assert!(!dir.path().join("pki/service-account.next").exists());
+    }
+
+    #[test]
+    fn a_rotation_that_an_older_release_began_keeps_the_token_key() {
+        let (dir, now) = (tempfile::tempdir().unwrap(), Timestamp::now());
+        let pki = Pki::create(dir.path(), "c1", &names(), now).unwrap();
+        let (before, mut given) = (pki.token_keys(), pki.authorities().successors(now).unwrap().reveal());
+        given.service_account.clear();
+        let next = Authorities::from_keys(&given).unwrap();
+        pki.prepare(&next).unwrap();
+        for stage in [Stage::Trust, Stage::Renew, Stage::Switch, Stage::Drop] {
+            assert!(pki.follow(&Rotation { stage, to: next.id() }, now).unwrap());
+            assert_eq!(Pki::load(dir.path()).unwrap().token_keys(), before, "{stage:?}");
+        }
     }
 }

@@ -8,11 +8,16 @@ use super::ownership::Ownership;
 use super::pipeline::WriteContext;
 use super::{Registry, RequestContext, Stored, Target, WriteOptions, rfc3339};
 use crate::admission::Operation;
-use crate::authn::service_account::ISSUER;
-use crate::authn::service_account::claims::{Draft, Reference, TokenBinding};
+use crate::authn::service_account::Issuers;
+use crate::authn::service_account::claims::{Claims, Draft, Reference, TokenBinding};
 use crate::authn::service_account::request::{self, Binding, BindingKind};
 
 impl Registry {
+    /// The names under which tokens are issued and accepted.
+    pub fn token_issuers(&self) -> &Issuers {
+        self.parts.tokens.accounts().issuers()
+    }
+
     /// Makes a token of the ServiceAccount that `target` names.
     pub(super) async fn issue_token(
         &self,
@@ -25,7 +30,8 @@ impl Registry {
         envelope(target, &mut body)?;
         let call = ("authentication.k8s.io", "v1", "TokenRequest");
         let mut body = self.ask_about_call(cx, target, call, body, options).await?;
-        let asked = request::read(&body, ISSUER)?.map_err(|errors| invalid(&target.name, &errors))?;
+        let issuer = self.token_issuers().current();
+        let asked = request::read(&body, issuer)?.map_err(|errors| invalid(&target.name, &errors))?;
         self.read_barrier(cx.deadline).await?;
         let account = self.cached(target).ok_or_else(|| Status::not_found(target.kind, &target.name))?;
         let context = WriteContext { cx, target, options, old: None, shown: None, ownership: Ownership::ByChange };
@@ -39,12 +45,12 @@ impl Registry {
             namespace: target.namespace.clone().unwrap_or_default(),
             account: reference(&account),
             audiences: asked.audiences.clone(),
-            seconds: asked.life(ISSUER),
+            seconds: asked.life(issuer),
             bound,
             now: now.as_second(),
             id: self.parts.environment.uid(),
         };
-        let claims = draft.claims();
+        let claims = Claims { iss: issuer.to_owned(), ..draft.claims() };
         let token = self.parts.tokens.accounts().sign(&claims).map_err(Status::internal)?;
         // Whoever holds it is to renew it by then, even if it lasts longer.
         let ends = jiff::Timestamp::from_second(claims.iat.saturating_add(asked.seconds)).map_err(Status::internal)?;

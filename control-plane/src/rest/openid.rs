@@ -5,7 +5,6 @@ use http::Method;
 use xebec_api::{Reason, Status};
 
 use super::{Call, respond};
-use crate::authn::service_account;
 use crate::request::path::OpenId;
 
 /// Serves one of the two documents.
@@ -15,9 +14,10 @@ pub(super) fn serve(call: &Call, path: &str, document: OpenId) -> Result<Respons
     }
     call.state.registry.authorize_path(&call.cx, "get", path)?;
     Ok(match document {
-        OpenId::Configuration => {
-            respond::json_as("application/json", &service_account::discovery(&call.state.api_address))
-        }
+        OpenId::Configuration => respond::json_as(
+            "application/json",
+            &call.state.registry.token_issuers().discovery(&call.state.api_address),
+        ),
         OpenId::Keys => respond::json_as("application/jwk-set+json", &call.state.registry.token_keys()),
     })
 }

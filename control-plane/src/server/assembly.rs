@@ -97,8 +97,7 @@ pub(super) struct Assembly<'a> {
 }
 
 impl Assembly<'_> {
-    /// Wires everything, starts what works in the background, and returns what answers requests. Fails when audit records cannot be kept,
-    /// or the key of tokens cannot be used.
+    /// Wires everything, starts what works in the background, and returns what answers requests. Fails when audit records cannot be kept.
     pub(super) fn build(
         &self,
         tasks: &TaskTracker,
@@ -106,7 +105,7 @@ impl Assembly<'_> {
     ) -> Result<RequestHandler, ServerError> {
         let rbac = Arc::new(Rbac::new(self.cache.clone()));
         let authorizer: Arc<dyn Authorizer> = Arc::new(Union::new(self.cache.clone(), rbac.clone()));
-        let accounts = ServiceAccountTokens::new(&self.pki.service_account_key, self.cache.clone())?;
+        let accounts = self.service_account_tokens();
         let tokens = Arc::new(BearerTokens::new(accounts, self.cache.clone()));
         let environment: Arc<dyn Environment> = Arc::new(SystemEnvironment);
         let dialler = Dialler::new(self.cache.clone(), environment.clone());
@@ -142,7 +141,7 @@ impl Assembly<'_> {
         let runtime = self.runtime(&registry, &hub, &aggregator, &trust_distributor);
         let controllers = tasks.spawn(runtime::run(runtime, shutdown.clone().cancelled_owned()));
         watched.insert(Task::Controllers, controllers.abort_handle());
-        tasks.spawn(self.authority_keeper(trust_distributor).run(shutdown.clone()));
+        tasks.spawn(self.authority_keeper(&registry, trust_distributor).run(shutdown.clone()));
         tasks.spawn(manifests::run(self.manifests(&registry), shutdown.clone()));
         tasks.spawn(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let flow_control = self.flow_control(tasks, shutdown);
@@ -244,8 +243,14 @@ impl Assembly<'_> {
         }
     }
 
-    fn authority_keeper(&self, trust_distributor: TrustDistributor) -> AuthorityKeeper {
+    fn service_account_tokens(&self) -> ServiceAccountTokens {
+        let (pki, issuers) = (self.pki.clone(), self.config.service_account_issuers.clone());
+        ServiceAccountTokens::with_keys(Arc::new(move || pki.token_keys()), issuers, self.cache.clone())
+    }
+
+    fn authority_keeper(&self, registry: &Registry, trust_distributor: TrustDistributor) -> AuthorityKeeper {
         AuthorityKeeper {
+            registry: registry.clone(),
             store: self.store.clone(),
             pki: self.pki.clone(),
             own: self.own.clone(),

@@ -1,5 +1,7 @@
 //! What each master does while the authorities are replaced: it follows the [rotation](crate::pki::rotation), tells those who hear from it
-//! whom to believe, and then notes that it has followed.
+//! whom to believe, and then notes that it has followed. The leader also writes new tokens into the Secrets of ServiceAccounts.
+
+mod token_secrets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +25,7 @@ use crate::cluster::peers::MasterClient;
 use crate::nodes::NodeHub;
 use crate::pki::rotation::{Rotation, RotationError, Stage};
 use crate::pki::{Authorities, OwnCertificates, Pki, PkiError};
+use crate::registry::Registry;
 
 /// Between two looks at how far it is.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -70,7 +73,9 @@ impl TrustDistributor {
         let is_outgoing = stage.is_some_and(Stage::renews_callers);
         let outgoing = authorities.client.others().iter().filter(|_| is_outgoing);
         let outgoing_sha256 = outgoing.map(|one| fingerprint(one).to_vec().into()).collect();
-        self.nodes.tell_authorities(TrustedAuthorities { serving_ca, outgoing_sha256 });
+        let is_signing = stage.is_some_and(|stage| stage >= Stage::Renew);
+        let token_key_id = authorities.token_keys.signer_id().filter(|_| is_signing).unwrap_or_default().to_owned();
+        self.nodes.tell_authorities(TrustedAuthorities { serving_ca, outgoing_sha256, token_key_id });
     }
 }
 
@@ -102,6 +107,7 @@ enum FollowError {
 /// Keeps the authorities of one master as all masters want them.
 pub(super) struct AuthorityKeeper {
     pub(super) store: Store,
+    pub(super) registry: Registry,
     pub(super) pki: Arc<Pki>,
     pub(super) own: Arc<OwnCertificates>,
     /// Who may have keys that are missing here.
@@ -114,7 +120,8 @@ impl AuthorityKeeper {
     pub(super) async fn run(self, shutdown: CancellationToken) {
         let stage = Rotation::read(&self.store.state()).ok().flatten().map(|(rotation, _)| rotation.stage);
         self.trust_distributor.tell(&self.pki.authorities(), stage);
-        shutdown.run_until_cancelled(self.keep()).await;
+        let secrets = token_secrets::run(&self.store, &self.registry, &self.pki);
+        shutdown.run_until_cancelled(async { tokio::join!(self.keep(), secrets) }).await;
     }
 
     async fn keep(&self) {

@@ -13,6 +13,7 @@ use xebec_proto::token::JoinToken;
 pub use xebec_store::Timing;
 
 use crate::audit::AuditConfig;
+use crate::authn::service_account::Issuers;
 use crate::cache::Limits;
 use crate::cluster::quota::QuotaSetting;
 use crate::cluster::snapshots::SnapshotConfig;
@@ -55,6 +56,8 @@ pub struct ServerConfig {
     pub network_encryption: Option<Encryption>,
     /// More names and addresses for the serving certificate.
     pub extra_sans: Vec<String>,
+    /// The issuer of ServiceAccount tokens, and where its public keys are published.
+    pub service_account_issuers: Issuers,
     /// How often nodes say that they live.
     pub node_heartbeat_interval: HeartbeatInterval,
     /// How long a node may be silent before it is NotReady.
@@ -94,6 +97,7 @@ impl Default for ServerConfig {
             service_cidr: network([10, 43, 0, 0], 16),
             network_encryption: None,
             extra_sans: Vec::new(),
+            service_account_issuers: Issuers::default(),
             node_heartbeat_interval: HeartbeatInterval::default(),
             node_monitor_grace: Duration::from_secs(4),
             unreachable_toleration: Duration::from_secs(10),

@@ -8,7 +8,7 @@ use xebec_control_plane::server::{Master, ServerError};
 use xebec_proto::join::{Applicant, JoinError, Joined, join, renew};
 use xebec_proto::tls::{ClientIdentity, client_config};
 use xebec_proto::token::JoinToken;
-use xebec_proto::v1::{CreateTokenRequest, DeleteTokenRequest, Role};
+use xebec_proto::v1::{CreateTokenRequest, DeleteTokenRequest, ListTokensRequest, Role};
 
 use crate::support::*;
 
@@ -112,5 +112,40 @@ async fn a_master_with_a_nodes_token_does_not_start() {
     assert!(matches!(refused, ServerError::Join(JoinError::Refused { .. })), "{refused:?}");
     assert!(!other.path().join("master.json").exists());
     assert!(!other.path().join("pki").exists());
+    master.shutdown().await;
+}
+
+fn as_provisioner<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.metadata_mut().insert("impersonate-user", "provisioner".parse().unwrap());
+    request
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rule_for_agent_tokens_grants_nothing_on_server_tokens() {
+    let dir = tempfile::tempdir().unwrap();
+    let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let mut cluster = cluster(&master).await;
+    let refused = cluster.list_tokens(as_provisioner(ListTokensRequest {})).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let (rbac, metadata) = ("rbac.authorization.k8s.io", json!({"name": "invite-workers"}));
+    let rule = json!({"apiGroups": ["cluster.xebec.dev"], "resources": ["tokens"], "resourceNames": ["agent"],
+        "verbs": ["create", "list", "delete"]});
+    create_soon(&master, &format!("/apis/{rbac}/v1/clusterroles"), json!({"metadata": metadata, "rules": [rule]}))
+        .await;
+    let binding = json!({"metadata": metadata, "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "invite-workers"},
+        "subjects": [{"apiGroup": rbac, "kind": "User", "name": "provisioner"}]});
+    create_soon(&master, &format!("/apis/{rbac}/v1/clusterrolebindings"), binding).await;
+
+    let create = |role: Role| as_provisioner(CreateTokenRequest { role: role.into(), ..Default::default() });
+    let created = eventually("the binding counts", async || cluster.create_token(create(Role::Agent)).await.ok()).await;
+    let own: JoinToken = created.into_inner().token.parse().unwrap();
+    assert_eq!(cluster.create_token(create(Role::Server)).await.unwrap_err().code(), Code::PermissionDenied);
+    let listed = cluster.list_tokens(as_provisioner(ListTokensRequest {})).await.unwrap().into_inner().tokens;
+    assert_eq!(listed.iter().map(|token| token.role()).collect::<Vec<_>>(), [Role::Agent; 2]);
+    let delete = |id: String| as_provisioner(DeleteTokenRequest { id });
+    let of_servers = token(&master.join_commands().unwrap().server).id;
+    assert_eq!(cluster.delete_token(delete(of_servers)).await.unwrap_err().code(), Code::PermissionDenied);
+    cluster.delete_token(delete(own.id)).await.unwrap();
     master.shutdown().await;
 }

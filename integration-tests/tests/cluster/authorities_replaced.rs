@@ -53,10 +53,12 @@ fn replace(cluster: &Cluster, client: &Client) -> Result<()> {
     std::fs::copy(client.kubeconfig(), &copy).context("keep a kubeconfig")?;
     let old = Client::new(cluster.program(), &copy).with("HOME", "/dev/null");
     let invitation = cluster.token("agent")?;
+    let old_header = token_header(client)?;
 
     let renewed = client.run(&["certificate", "rotate-authority"])?;
     ensure!(renewed.contains("Stage 1 of 3") && renewed.contains("--finish"), "{renewed}");
     ensure!(stage(client)? == "renew", "{}", stage(client)?);
+    ensure!(token_header(client)? != old_header, "the pod's token is still by the old key");
     old.run(&["get", "nodes"]).context("with a kubeconfig of before")?;
     let refused = old.ask(&["certificate", "rotate-authority", "--finish", "--timeout=1s"])?;
     ensure!(refused.code != 0 && refused.errors.contains("of-old-authorities"), "{}", refused.errors);
@@ -77,6 +79,12 @@ fn replace(cluster: &Cluster, client: &Client) -> Result<()> {
         ensure!(old.is_empty(), "{old:?}");
         Ok(())
     })
+}
+
+/// The first part of a pod's token, which names the key that signed it.
+fn token_header(client: &Client) -> Result<String> {
+    let read = "IFS=. read -r header rest < /var/run/secrets/kubernetes.io/serviceaccount/token; echo $header";
+    client.run(&["exec", "visitor", "-n", shop::NAMESPACE, "--", "sh", "-c", read])
 }
 
 fn stage(client: &Client) -> Result<Value> {

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use k8s_openapi::api::core::v1::{PodSpec, ServiceAccountTokenProjection};
 
 use crate::moment::Moment;
@@ -14,6 +16,8 @@ const DEFAULT_SECONDS: i64 = 3600;
 const RENEWED_AFTER: f64 = 0.8;
 /// A token that lives for longer is renewed daily all the same.
 const RENEWED_AT_LEAST: Duration = Duration::from_secs(24 * 60 * 60);
+/// A token that was refused so often in a row, about a minute, does not hold up the rotation of its key: its account may be gone.
+const MAX_REFUSALS: u32 = 7;
 
 /// Names a token within a pod. Projections that agree in both share it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +32,8 @@ pub struct TokenKey {
 #[derive(Clone, PartialEq, Eq)]
 pub struct HeldToken {
     token: String,
+    /// The `kid` of its header.
+    signer: Option<String>,
     renew_at: Moment,
     expires_at: Moment,
 }
@@ -53,6 +59,8 @@ pub struct Tokens {
     refused: BTreeMap<TokenKey, TokenBackoff>,
     /// Those that storage drivers ask for.
     for_drivers: BTreeSet<TokenKey>,
+    /// During a rotation, the key that is to have signed all tokens; else empty.
+    signer: String,
 }
 
 impl TokenKey {
@@ -71,8 +79,32 @@ impl Tokens {
     /// Keeps a token that was granted now for so many seconds.
     pub fn put(&mut self, key: TokenKey, token: String, granted: Duration, now: Moment) {
         let renew_at = now.after(granted.mul_f64(RENEWED_AFTER).min(RENEWED_AT_LEAST));
+        let held = HeldToken { signer: signer_of(&token), token, renew_at, expires_at: now.after(granted) };
         self.refused.remove(&key);
-        self.held.insert(key, HeldToken { token, renew_at, expires_at: now.after(granted) });
+        if self.is_outdated(&held) {
+            // The master that answered is about to use the new key.
+            self.refused.insert(key.clone(), TokenBackoff { times: 0, retry_at: now.after(retry_delay(3)) });
+        }
+        self.held.insert(key, held);
+    }
+
+    /// Makes tokens due that the key with this id has not signed. Empty: any key will do.
+    pub fn require_signer(&mut self, id: &str) {
+        if self.signer != id {
+            id.clone_into(&mut self.signer);
+            self.retry_now();
+        }
+    }
+
+    /// Whether all tokens that the pod needs and can get are by the required key.
+    pub fn are_renewed(&self, spec: &PodSpec) -> bool {
+        let is_renewed = |key: &TokenKey| self.held.get(key).is_some_and(|held| !self.is_outdated(held));
+        let is_hopeless = |key: &TokenKey| self.refused.get(key).is_some_and(|refused| refused.times >= MAX_REFUSALS);
+        self.signer.is_empty() || self.wanted(spec).iter().all(|key| is_renewed(key) || is_hopeless(key))
+    }
+
+    fn is_outdated(&self, held: &HeldToken) -> bool {
+        !self.signer.is_empty() && held.signer.as_ref() != Some(&self.signer)
     }
 
     /// Has these tokens kept too, for the pod's storage drivers.
@@ -121,9 +153,15 @@ impl Tokens {
     }
 
     fn due_at(&self, key: &TokenKey) -> Moment {
-        let renewed = self.held.get(key).map_or(Moment::default(), |held| held.renew_at);
+        let current = self.held.get(key).filter(|held| !self.is_outdated(held));
+        let renewed = current.map_or(Moment::default(), |held| held.renew_at);
         self.refused.get(key).map_or(renewed, |refused| renewed.max(refused.retry_at))
     }
+}
+
+fn signer_of(token: &str) -> Option<String> {
+    let header = URL_SAFE_NO_PAD.decode(token.split('.').next()?).ok()?;
+    serde_json::from_slice::<serde_json::Value>(&header).ok()?["kid"].as_str().map(str::to_owned)
 }
 
 /// Every token that the pod's volumes show.
@@ -203,5 +241,37 @@ mod tests {
         }
         assert!(tokens.due(&spec, Moment(86_399_999)).is_empty());
         assert_eq!(tokens.due(&spec, Moment(86_400_000)).len(), 2);
+    }
+
+    fn grant_due(tokens: &mut Tokens, signer: &str, now: Moment) {
+        let token = format!("{}.e30.c2ln", URL_SAFE_NO_PAD.encode(json!({"kid": signer}).to_string()));
+        for key in tokens.due(&spec(), now) {
+            tokens.put(key, token.clone(), Duration::from_secs(3600), now);
+        }
+    }
+
+    #[test]
+    fn tokens_are_renewed_at_once_when_their_key_is_rotated() {
+        let (mut tokens, spec) = (Tokens::default(), spec());
+        grant_due(&mut tokens, "old", Moment(0));
+        tokens.require_signer("new");
+        assert_eq!((tokens.due(&spec, Moment(1)).len(), tokens.are_renewed(&spec)), (2, false));
+        grant_due(&mut tokens, "old", Moment(1));
+        assert!(tokens.due(&spec, Moment(2)).is_empty(), "a master that is behind is not asked in a loop");
+        assert!(!tokens.are_renewed(&spec));
+        grant_due(&mut tokens, "new", Moment(10_000));
+        assert!(tokens.are_renewed(&spec) && tokens.due(&spec, Moment(60_000)).is_empty());
+    }
+
+    #[test]
+    fn a_pod_that_gets_no_tokens_does_not_hold_a_rotation_up_for_ever() {
+        let (mut tokens, spec) = (Tokens::default(), spec());
+        grant_due(&mut tokens, "old", Moment(0));
+        tokens.require_signer("new");
+        for _ in 0..MAX_REFUSALS {
+            assert!(!tokens.are_renewed(&spec));
+            named_by(&spec).into_iter().for_each(|key| tokens.refused(key, Moment(0)));
+        }
+        assert!(tokens.are_renewed(&spec));
     }
 }

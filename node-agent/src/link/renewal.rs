@@ -1,5 +1,5 @@
-//! Renews this node's certificate when a third of its life is left, or at once if a master says so, and tells the masters which it is.
-//! While the cluster replaces its authorities, it also takes over by whom masters are known.
+//! Renews this node's certificate when a third of its life is left, if it is not valid yet, or if a master says so, and tells the masters which it is.
+//! While the cluster replaces its authorities, it also takes over by whom masters are known, and has pods renew their tokens.
 //!
 //! The new certificate is on disk before it is used. Sessions that stand go on with the one they began with, since nobody
 //! looks at it again; every later one shows the newest. So nothing is interrupted. What fails is tried again, for months if
@@ -47,7 +47,7 @@ enum RenewalError {
 /// Which certificates are renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Which {
-    /// One of which a third of its life is left.
+    /// One of which a third of its life is left, or that is not valid yet.
     Aged,
     /// Whatever there is: somebody wants another.
     Any,
@@ -63,9 +63,11 @@ pub(super) struct Renewal {
 impl Renewal {
     /// Until it is dropped. `wanted` asks for a new certificate now, `told` says which authorities are good.
     pub(super) async fn run(self, wanted: Arc<Notify>, mut told: watch::Receiver<TrustedAuthorities>) {
-        let mut which = Which::Aged;
+        let (mut which, mut tokens_renewed) = (Which::Aged, self.uplink.token_rotation.renewed());
         loop {
             let authorities = told.borrow_and_update().clone();
+            self.uplink.token_rotation.require(&authorities.token_key_id);
+            tokens_renewed.mark_unchanged();
             let renewed = match self.believe(&authorities.serving_ca) {
                 Ok(()) => self.renew(which, &authorities.outgoing_sha256).await,
                 Err(error) => Err(error),
@@ -87,6 +89,7 @@ impl Renewal {
                 () = tokio::time::sleep(wait) => {}
                 () = wanted.notified() => which = Which::Any,
                 Ok(()) = told.changed() => {}
+                Ok(()) = tokens_renewed.changed() => {}
             }
         }
     }
@@ -119,7 +122,14 @@ impl Renewal {
         self.pki.save_identity(&keyed)?;
         self.tls.send_replace(renewed);
         tracing::info!(node = cluster.node_name, "this node's certificate is renewed");
-        Ok(self.tell(&credentials)?.max(RETRY))
+        let wait = self.tell(&credentials)?;
+        if wait.is_zero() {
+            tracing::warn!(
+                "the new certificate is not current by this node's clock: check the clocks of node and masters"
+            );
+            return Ok(LOOK);
+        }
+        Ok(wait.max(RETRY))
     }
 
     /// Tells the masters which certificate this node has, and whom it believes. How long it is until that is to be renewed.
@@ -133,6 +143,7 @@ impl Renewal {
             sha256: fingerprint(certificate).to_vec().into(),
             authority_sha256: signer_of(&credentials.certificate)?.to_vec().into(),
             trusted_sha256: fingerprint_of_all(&trusted).to_vec().into(),
+            tokens_renewed: *self.uplink.token_rotation.renewed().borrow(),
         });
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(validity.until_due(i64::try_from(now.as_secs()).unwrap_or(i64::MAX)))

@@ -196,3 +196,11 @@ async fn a_young_certificate_by_an_outgoing_authority_is_replaced_once_another_s
     assert!(matches!(refused, RenewalError::Outgoing), "{refused:?}");
     assert_eq!(signer(), after);
 }
+
+#[tokio::test]
+async fn a_certificate_that_is_not_valid_yet_is_replaced() {
+    let member = Member::new(3000..3001).await;
+    let before = member.certificate();
+    member.renewal.renew(Which::Aged, &[]).await.unwrap();
+    assert_ne!(member.certificate(), before);
+}

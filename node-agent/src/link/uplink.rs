@@ -16,6 +16,7 @@ use xebec_proto::v1::{
 use super::WantedUsage;
 use super::event_budget::EventBudget;
 use super::outbox::{Outbox, Programmed};
+use super::token_rotation::TokenRotation;
 
 /// Reports of this node to the masters. Whatever a master has not confirmed by a later state is told again on the next
 /// session, so callers report once and forget.
@@ -25,6 +26,7 @@ pub struct Uplink {
     events: Arc<Mutex<EventBudget>>,
     changed: watch::Sender<()>,
     wanted_usage: watch::Sender<WantedUsage>,
+    pub(super) token_rotation: TokenRotation,
 }
 
 impl Default for Uplink {
@@ -34,6 +36,7 @@ impl Default for Uplink {
             events: Arc::default(),
             changed: watch::Sender::new(()),
             wanted_usage: watch::Sender::default(),
+            token_rotation: TokenRotation::default(),
         }
     }
 }

@@ -25,6 +25,7 @@ use super::mounting::{Mounting, Progress};
 use super::probe_counts::ProbeCounts;
 use super::state::SavedPod;
 use crate::certificates::PodCertificates;
+use crate::link::TokenKeyWatch;
 use crate::node::{Node, now};
 use crate::plugins::Changes;
 use crate::steps::volumes::Answer;
@@ -61,6 +62,7 @@ pub(super) struct Worker {
     rendered: Arc<Desired>,
     /// The tokens that volumes show. Not saved: an agent that starts again asks for new ones.
     tokens: Tokens,
+    token_key: TokenKeyWatch,
     /// One round of asking for tokens at a time. Masters may be long in answering; nothing else of the pod waits for them.
     asking: JoinSet<Vec<Answer>>,
     certificates: PodCertificates,
@@ -92,6 +94,7 @@ impl Worker {
     ) -> Worker {
         let (rendered, promises) = (inputs.desired.borrow().clone(), node.promises.subscribe());
         let (mounting, device_drivers) = (Mounting::new(&node.csi), node.device_claims.changes());
+        let token_key = TokenKeyWatch::new(&node.uplink);
         let mut worker = Worker {
             node,
             inputs,
@@ -104,6 +107,7 @@ impl Worker {
             under_way: JoinSet::new(),
             rendered,
             tokens: Tokens::default(),
+            token_key,
             asking: JoinSet::new(),
             certificates: PodCertificates::new(),
             mounting,
@@ -270,6 +274,7 @@ impl Worker {
                 self.take_tokens(&desired, answered).await;
                 return Next::GoOn;
             }
+            () = self.token_key.changed() => return Next::GoOn,
             () = self.certificates.changed() => {
                 self.refresh_volumes(&desired).await;
                 Event::RetryNow
@@ -295,6 +300,7 @@ impl Worker {
     /// Volumes show a token for as long as containers may read it. When one is to be asked for next, if none is now.
     fn renew_tokens(&mut self, desired: &Arc<Desired>) -> Option<Moment> {
         let is_needed = self.observed.volumes == Preparation::Ready && !desired.is_leaving();
+        self.token_key.sync(&mut self.tokens, is_needed.then(|| desired.spec()));
         if !is_needed || self.ask_for_tokens(&self.context(desired)) {
             return None;
         }

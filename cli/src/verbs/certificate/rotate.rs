@@ -25,11 +25,13 @@ const NONE: &str = "The certificate authorities are not being replaced.";
 const RENEWED: &str =
     "All certificates of masters and nodes are by the new authorities. Before the old ones are given up:
 - give users new kubeconfigs, and request certificates anew that were signed by request;
-- restart programs in pods that read ca.crt only when they start.
+- replace ServiceAccount tokens that are kept outside the cluster: those of the old key will be refused;
+- restart programs in pods that read ca.crt or their token only when they start, and give the others a minute to read them again.
 Then run: xebec certificate rotate-authority --finish";
 const DONE: &str = "The certificate authorities are replaced, and the old ones are refused.
+So is the old key of ServiceAccount tokens. If Secrets are encrypted, they are being rewritten with a new key.
 For backups, copy pki/ of a master anew and run `xebec snapshot save`: nodes must join again if an earlier snapshot is restored.
-Join tokens of before are worthless; make new ones with `xebec token create`.";
+All join tokens were deleted; make new ones with `xebec token create`.";
 
 /// Runs it.
 pub(super) async fn run(connection: &Connection, arguments: &RotateArguments) -> Result<()> {

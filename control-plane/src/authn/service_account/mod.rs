@@ -5,27 +5,35 @@
 //! that it is bound to exist with the uids that it names. So deleting a pod ends its tokens, though nobody keeps a list of them.
 
 pub mod claims;
+mod issuers;
+mod keys;
 pub mod request;
 pub mod verify;
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 use xebec_api::Kind;
 
 use super::User;
-use super::jwt::{KeyError, TokenKey};
+use super::jwt::KeyError;
 use crate::cache::Cache;
 use claims::Claims;
+pub use issuers::Issuers;
+pub use keys::TokenKeys;
 use verify::{Refusal, World};
 
-/// Who issues tokens, and the audience of those that name none.
+/// Who issues tokens, and the audience of those that name none, unless [`Issuers`] say otherwise.
 pub const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+
+/// Returns the keys in use, which change during a rotation.
+pub type KeySource = Arc<dyn Fn() -> TokenKeys + Send + Sync>;
 
 /// Makes and verifies the tokens of this cluster's ServiceAccounts.
 pub struct ServiceAccountTokens {
-    key: TokenKey,
+    keys: KeySource,
+    issuers: Issuers,
     cache: Arc<Cache>,
 }
 
@@ -41,25 +49,36 @@ pub struct TokenHolder {
 impl ServiceAccountTokens {
     /// By the masters' common key (PKCS#8 in PEM), about the accounts in `cache`.
     pub fn new(key_pem: &str, cache: Arc<Cache>) -> Result<Self, KeyError> {
-        Ok(Self { key: TokenKey::from_pem(key_pem)?, cache })
+        let keys = TokenKeys::from_pem(key_pem)?;
+        Ok(Self::with_keys(Arc::new(move || keys.clone()), Issuers::default(), cache))
+    }
+
+    /// The same with keys that may change, and under these names.
+    pub fn with_keys(keys: KeySource, issuers: Issuers, cache: Arc<Cache>) -> Self {
+        Self { keys, issuers, cache }
+    }
+
+    /// The names under which tokens are issued and accepted.
+    pub fn issuers(&self) -> &Issuers {
+        &self.issuers
     }
 
     /// A token that says this.
     pub fn sign(&self, claims: &Claims) -> Result<String, KeyError> {
-        self.key.sign(claims)
+        (self.keys)().sign(claims)
     }
 
     /// Whose token this is. `audiences` are those that the asker goes by; none: the API's own.
     pub fn verify(&self, token: &str, audiences: &[String], now: Timestamp) -> Result<TokenHolder, Refusal> {
-        let claims: Claims = self.key.verify(token)?;
-        let api = [ISSUER.to_owned()];
+        let claims: Claims = (self.keys)().verify(token)?;
+        let api = [self.issuers.current().to_owned()];
         let audiences = if audiences.is_empty() { &api } else { audiences };
-        verify::holder(&claims, audiences, self, now)
+        verify::holder_among(&self.issuers, &claims, audiences, self, now)
     }
 
-    /// The public key, as OpenID Connect publishes it.
+    /// The public keys, as OpenID Connect publishes them.
     pub fn key_set(&self) -> Value {
-        self.key.key_set()
+        (self.keys)().key_set()
     }
 }
 
@@ -71,15 +90,9 @@ impl World for ServiceAccountTokens {
     }
 }
 
-/// The document that leads OpenID Connect clients to the public key; `api` is `host:port` of a master.
+/// The [discovery document](Issuers::discovery) of a master with the default settings.
 pub fn discovery(api: &str) -> Value {
-    json!({
-        "issuer": ISSUER,
-        "jwks_uri": format!("https://{api}/openid/v1/jwks"),
-        "response_types_supported": ["id_token"],
-        "subject_types_supported": ["public"],
-        "id_token_signing_alg_values_supported": ["ES256"],
-    })
+    Issuers::default().discovery(api)
 }
 
 /// The user name of an account.

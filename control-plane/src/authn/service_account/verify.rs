@@ -7,7 +7,7 @@ use xebec_api::Kind;
 use xebec_api::kinds::{NODE, POD, SECRET, SERVICE_ACCOUNT};
 
 use super::claims::{Claims, Reference};
-use super::{ISSUER, TokenHolder, groups, user_name};
+use super::{Issuers, TokenHolder, groups, user_name};
 use crate::authn::User;
 use crate::authn::jwt::JwtError;
 
@@ -67,11 +67,22 @@ pub struct ReferencedObject {
 
 /// Whom the token stands for, before the first of these audiences that it is for.
 pub fn holder(claims: &Claims, wanted: &[String], world: &dyn World, now: Timestamp) -> Result<TokenHolder, Refusal> {
-    if claims.iss != ISSUER {
+    holder_among(&Issuers::default(), claims, wanted, world, now)
+}
+
+/// The same in a cluster that has these names.
+pub(super) fn holder_among(
+    issuers: &Issuers,
+    claims: &Claims,
+    wanted: &[String],
+    world: &dyn World,
+    now: Timestamp,
+) -> Result<TokenHolder, Refusal> {
+    if !issuers.accepts(claims) {
         return Err(Refusal::Issuer);
     }
     dates(claims, now.as_second())?;
-    let audiences: Vec<String> = wanted.iter().filter(|audience| claims.aud.contains(audience)).cloned().collect();
+    let audiences: Vec<String> = wanted.iter().filter(|audience| issuers.is_for(claims, audience)).cloned().collect();
     if audiences.is_empty() {
         return Err(Refusal::Audience { have: claims.aud.clone(), want: wanted.to_vec() });
     }
@@ -141,6 +152,7 @@ fn extra(claims: &Claims) -> BTreeMap<String, Vec<String>> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::ISSUER;
     use super::super::claims::{Draft, TokenBinding};
     use super::*;
 
@@ -239,5 +251,22 @@ mod tests {
         let mut foreign = claims(TokenBinding::Account);
         foreign.iss = "https://elsewhere".into();
         check(&foreign, &ALL, 1000, Err(Refusal::Issuer));
+    }
+
+    #[test]
+    fn tokens_stay_valid_while_the_issuer_is_changed() {
+        let (a, b) = ("https://a.example", "https://b.example");
+        let accepts = |configured: &[&str], iss: &str, aud: &str, wanted: &str| {
+            let issuers = Issuers { names: configured.iter().map(|name| (*name).to_owned()).collect(), jwks_uri: None };
+            let claims = Claims { iss: iss.to_owned(), aud: vec![aud.to_owned()], ..claims(TokenBinding::Account) };
+            let now = Timestamp::from_second(1000).unwrap();
+            holder_among(&issuers, &claims, &[wanted.to_owned()], &Objects(ALL.to_vec()), now).is_ok()
+        };
+        assert!(accepts(&[a], ISSUER, ISSUER, a), "issued before the setting");
+        assert!(accepts(&[], a, a, ISSUER), "issued by a master that has the setting already");
+        assert!(accepts(&[b], a, a, b), "issued under the former setting");
+        assert!(accepts(&[b, a], a, "vault", "vault") && !accepts(&[b], a, "vault", "vault"));
+        assert!(!accepts(&[a], a, "vault", a), "a token for somebody else is not for the API");
+        assert!(!accepts(&[a], a, a, "vault"));
     }
 }

@@ -40,7 +40,7 @@ mod tests {
     fn check(held: Option<(i64, i64)>, noted: Option<Option<i64>>, expected: Option<(i64, i64)>) {
         let held = held.map(|(from, until)| {
             let validity = Validity { from, until };
-            HeldCertificate { validity, sha256: [1; 32], authority: None, trusted: None }
+            HeldCertificate { validity, sha256: [1; 32], authority: None, trusted: None, tokens_renewed: false }
         });
         let at = |second| Timestamp::from_second(second).unwrap();
         let record = noted.map(|until| NameRecord { keys: Vec::new(), since: at(0), until: until.map(at) });

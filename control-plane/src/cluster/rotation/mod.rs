@@ -6,6 +6,9 @@
 //!            each master follows (server/authorities.rs), and tells nodes, pods and servers ◄┘
 //! ```
 //!
+//! The key of ServiceAccount tokens goes through the same stages. At the end the key of Secrets is rotated and all join tokens are deleted,
+//! so that nothing on the disk of a removed master opens the cluster any more.
+//!
 //! Nothing moves on by itself, so an operator may stop at any point and go on later, through any master.
 
 mod progress;
@@ -18,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Code, Response, Status};
 use xebec_api::Object;
 use xebec_api::kinds::{CONFIG_MAP, NAMESPACE, NODE};
+use xebec_api::value::{list, text};
 use xebec_kv::{State, Txn};
 use xebec_proto::tls::fingerprint_of_all;
 use xebec_proto::v1::{
@@ -29,11 +33,12 @@ use xebec_store::StoreStatus;
 use self::progress::{DesiredAuthorities, Node, Step};
 use super::changes::until_led;
 use super::peers::{MasterClient, forwarded};
-use super::service::ClusterService;
+use super::service::{ClusterService, tokens_status};
 use super::sharing::{Keys, NO_FOLLOWER, SHARING, broken, too_old};
 use super::status::others;
 use super::store_status;
 use crate::aside::aside;
+use crate::authn::token_secrets;
 use crate::pki::Authorities;
 use crate::pki::rotation::{Rotation, RotationError, Stage};
 
@@ -42,6 +47,8 @@ const DEADLINE: Duration = Duration::from_secs(15);
 /// An agent that has just connected says within a second whether it can follow.
 const INTRODUCTION: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
+/// Keeps the answer small however many Secrets are waited for.
+const MAX_NAMED_SECRETS: usize = 100;
 /// What pods know the API by, in each namespace.
 const ROOT_CA: &str = "kube-root-ca.crt";
 
@@ -105,10 +112,15 @@ impl ClusterService {
         match progress::next(rotation.stage, change, is_ready) {
             Step::Stay => Ok(()),
             Step::To(stage) => {
+                self.check_token_keys().await?;
                 tracing::warn!(?stage, ?left_behind, "the replacement of the authorities goes on");
                 self.write(Rotation { stage, ..rotation }.replace(revision), deadline).await
             }
             Step::End => {
+                // Only now: until the old authorities were dropped, their holder could fetch a new key and create tokens. And the
+                // secret of an old token would work with the new CA's hash, which is public.
+                self.tokens.delete_all(deadline).await.map_err(tokens_status)?;
+                self.rotate_secrets_key(deadline).await?;
                 tracing::warn!("the authorities are replaced");
                 self.write(Rotation::end(&state, revision), deadline).await
             }
@@ -129,6 +141,25 @@ impl ClusterService {
         aside(true, || self.pki.prepare(&next)).map_err(|error| broken(&error))?;
         tracing::warn!("the authorities are to be replaced");
         self.write(Rotation { stage: Stage::Trust, to: next.id() }.replace(revision), deadline).await
+    }
+
+    /// Refuses to go on while a master lacks the new key of tokens: one that joined with an older release after the rotation began.
+    async fn check_token_keys(&self) -> Result<(), Status> {
+        let (status, newest) = (self.store.status(), self.pki.newest().map_err(|error| broken(&error))?);
+        let Some(key) = newest.token_keys.signer_id() else { return Ok(()) };
+        let masters: Vec<_> = others(&status).collect();
+        for master in masters {
+            // It has followed the last stage; if it is gone since, the next one waits for it.
+            let Ok(theirs) = self.masters.share_authorities(&master.api_address, None).await else { continue };
+            if theirs.token_keys.signer_id() != Some(key) {
+                return Err(Status::failed_precondition(format!(
+                    "{0} lacks the new key of ServiceAccount tokens: remove it with `xebec cluster remove-member {0}`, upgrade it, and \
+                     let it join again",
+                    master.name
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Nothing is written if somebody else has made a change at the same time; then theirs counts.
@@ -171,13 +202,27 @@ impl ClusterService {
         let mut stragglers = masters_behind(rotation, &self.store.state(), &self.store.status());
         let nodes = self.nodes().into_iter().filter(|node| !left_behind.contains(&node.name));
         stragglers.extend(nodes.filter_map(|node| {
-            let reason = progress::lack(rotation.stage, &node, &wanted)?.to_owned();
+            let tokens = || progress::lacks_tokens(rotation.stage, &node, || self.has_tokens(&node.name));
+            let reason = progress::lack(rotation.stage, &node, &wanted).or_else(tokens)?.to_owned();
             Some(Straggler { name: format!("node {}", node.name), reason })
         }));
         if rotation.stage == Stage::Trust {
             stragglers.extend(aside(true, || self.objects_behind(&authorities)));
         }
+        if rotation.stage == Stage::Renew {
+            let outdated = aside(true, || token_secrets::outdated(&self.certificates.cache, &authorities.token_keys));
+            stragglers.extend(outdated.iter().take(MAX_NAMED_SECRETS).map(|secret| Straggler {
+                name: format!("Secret {}/{}", secret.namespace, secret.name),
+                reason: "has no token by the new key yet; if that lasts, the leader's log says why".to_owned(),
+            }));
+        }
         Ok(stragglers)
+    }
+
+    /// Whether a running pod of the node has a ServiceAccount token, while the key of these is rotated.
+    fn has_tokens(&self, node: &str) -> bool {
+        let is_rotated = self.pki.token_keys().ids().count() > 1;
+        is_rotated && self.certificates.cache.pods_on_node(node).iter().any(|pod| runs_with_token(&pod.object))
     }
 
     fn nodes(&self) -> Vec<Node> {
@@ -284,6 +329,13 @@ fn masters_behind(rotation: &Rotation, state: &State, status: &StoreStatus) -> V
         Straggler { name: format!("master {name}"), reason }
     };
     behind.map(straggler).collect()
+}
+
+fn runs_with_token(pod: &Object) -> bool {
+    let value = pod.to_value();
+    let mut sources = list(&value, "/spec/volumes").iter().flat_map(|volume| list(volume, "/projected/sources"));
+    let is_running = text(&value, "/status/phase") == Some("Running") && !is_deleting(pod);
+    is_running && sources.any(|source| source.get("serviceAccountToken").is_some())
 }
 
 fn is_deleting(object: &Object) -> bool {

@@ -58,6 +58,15 @@ pub(super) fn lack(stage: Stage, node: &Node, wanted: &DesiredAuthorities) -> Op
     }
 }
 
+/// The same for the ServiceAccount tokens of a node's pods, which the end of the rotation would invalidate. Agents of older releases never
+/// report them renewed, so a node is waited for only if it `has_tokens`.
+pub(super) fn lacks_tokens(stage: Stage, node: &Node, has_tokens: impl FnOnce() -> bool) -> Option<&'static str> {
+    let is_renewed = node.held.is_some_and(|held| held.tokens_renewed);
+    (stage == Stage::Renew && !is_renewed && has_tokens()).then_some(
+        "has pods with ServiceAccount tokens by the old key; if that lasts, upgrade its agent or leave it behind with --force",
+    )
+}
+
 /// Where a request leads. The old authorities are given up only if that is asked for; what is begun then is also ended without.
 pub(super) fn next(stage: Stage, change: RotationChange, is_ready: bool) -> Step {
     let may_finish = change == RotationChange::Finish;
@@ -89,6 +98,7 @@ mod tests {
             sha256: [9; 32],
             authority: trusted.map(|_| authority),
             trusted,
+            tokens_renewed: false,
         });
         let node = Node { name: "n1".into(), is_connected, held };
         let found = lack(stage, &node, &DesiredAuthorities { trusted: BOTH, signer: NEW });
@@ -139,5 +149,19 @@ mod tests {
             assert_eq!(next(stage, Finish, false), Step::Stay, "somebody is missing");
             assert_eq!([next(stage, Begin, true), next(stage, Unspecified, true)], [Step::Stay; 2]);
         }
+    }
+
+    #[test]
+    fn a_node_is_waited_for_until_its_pods_have_new_tokens() {
+        let waits = |stage, tokens_renewed, has_tokens: bool| {
+            let validity = Validity { from: 0, until: 1 };
+            let held =
+                HeldCertificate { validity, sha256: OLD, authority: Some(NEW), trusted: Some(BOTH), tokens_renewed };
+            lacks_tokens(stage, &Node { name: "n1".into(), is_connected: true, held: Some(held) }, || has_tokens)
+                .is_some()
+        };
+        assert!(waits(Stage::Renew, false, true));
+        assert!(!waits(Stage::Renew, true, true) && !waits(Stage::Renew, false, false));
+        assert!(!waits(Stage::Trust, false, true), "the new key does not sign yet");
     }
 }
