@@ -14,6 +14,7 @@
 //! ```
 
 pub mod acme;
+pub mod addresses;
 pub mod advice;
 pub mod amounts;
 pub mod apply;
@@ -33,6 +34,7 @@ pub mod field;
 pub mod fit;
 pub mod fnv;
 pub mod gateway;
+pub mod hosts;
 pub mod indexes;
 pub mod ingress_class;
 pub mod kinds;
