@@ -99,6 +99,8 @@ pub enum Controller {
     ServiceLb,
     /// Runs the proxy for Ingresses while there are some.
     IngressDaemon,
+    /// Records which namespace owns each host, and the cluster's address ranges, for the proxy and ACME.
+    IngressHosts,
     /// Lets the proxy read the Secrets that the Ingresses of a namespace name.
     IngressSecrets,
     /// Says where Ingresses are reached. One key serves all, and each has one for its own changes.
@@ -202,6 +204,7 @@ const INTERESTS: &[Interest] = &[
     storage_protection::interest,
     service_lb::interest,
     ingress::daemon::interest,
+    ingress::hosts::interest,
     ingress::secrets::interest,
     ingress::status::interest,
     gateway::class::interest,
@@ -263,6 +266,7 @@ fn decide(world: &World, key: &Key, now: Moment) -> Outcome {
         Controller::StorageProtection => storage_protection::reconcile(world, &key.object),
         Controller::ServiceLb => service_lb::reconcile(world, &key.object),
         Controller::IngressDaemon => ingress::daemon::reconcile(world, &key.object, now),
+        Controller::IngressHosts => ingress::hosts::reconcile(world, &key.object),
         Controller::IngressSecrets => ingress::secrets::reconcile(world, &key.object),
         Controller::IngressStatus => ingress::status::reconcile(world, &key.object),
         Controller::GatewayClass => gateway::class::reconcile(world, &key.object, now),

@@ -96,16 +96,16 @@ fn any_grant(world: &World) -> impl Fn(&str, Test<'_>) -> bool {
 }
 
 /// All routes.
-fn routes(world: &World) -> impl Iterator<Item = &Entry> {
+pub(crate) fn routes(world: &World) -> impl Iterator<Item = &Entry> {
     RouteKind::ALL.into_iter().flat_map(move |kind| world.all(Resource::routes(kind)))
 }
 
 /// Those of a namespace.
-fn routes_in<'a>(world: &'a World, namespace: &'a str) -> impl Iterator<Item = &'a Entry> {
+pub(crate) fn routes_in<'a>(world: &'a World, namespace: &'a str) -> impl Iterator<Item = &'a Entry> {
     RouteKind::ALL.into_iter().flat_map(move |kind| world.in_namespace(Resource::routes(kind), namespace))
 }
 
-fn labels(entry: &Entry) -> &StringMap {
+pub(crate) fn labels(entry: &Entry) -> &StringMap {
     &entry.meta().labels
 }
 

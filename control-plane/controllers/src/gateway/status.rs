@@ -21,6 +21,7 @@ use super::conditions::{Condition, Stamp, merged};
 use super::{Gateway, any_grant, asks_otherwise, labels, routes_in, served_wish, services};
 use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
+use crate::ingress::hosts;
 use crate::ingress::status::{addresses, is_reached_at, moves_proxy};
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{self, Port};
@@ -51,6 +52,7 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             let has_rival = || service_lb::rivals_of(world, change).any(is_of_gateway);
             change.sides().any(is_of_gateway) || moves_proxy(world, change) || has_rival()
         }
+        _ if hosts::affects_enforced_record(change.object) => world.all(Resource::GATEWAYS).nth(1).is_some(),
         _ => moves_proxy(world, change),
     };
     if concerns_all {
@@ -92,6 +94,8 @@ fn reaches(world: &World) -> BTreeMap<&ObjectRef, (&Entry, Reach)> {
     let mut served: Vec<(&Entry, &GatewaySpec)> =
         all.filter_map(|gateway| Some((gateway, served_wish(world, gateway)?))).collect();
     served.sort_by_key(|(gateway, _)| precedence(gateway.meta()));
+    let record = hosts::enforced_record(world);
+    xebec_api::hosts::owners_first(&mut served, &record, |(gateway, spec)| (&*gateway.reference.namespace, *spec));
     let name =
         |(gateway, _): &(&Entry, &GatewaySpec)| format!("{}/{}", gateway.reference.namespace, gateway.reference.name);
     let names: Vec<String> = served.iter().map(name).collect();

@@ -13,9 +13,12 @@ use xebec_api::fit::Demand;
 use xebec_api::ingress_class::{PROXY_LABEL, PROXY_STATUS_PORT};
 use xebec_api::kinds::DAEMON_SET;
 use xebec_api::pod::decode_spec;
+use xebec_api::security_settings;
 use xebec_api::value::list;
 
-use super::{NAME, NAMESPACE, PRIORITY_CLASS, failover, restricts, served_classes, service, upgrade};
+use super::{
+    NAME, NAMESPACE, PRIORITY_CLASS, failover, is_config_map, nodes, restricts, served_classes, service, upgrade,
+};
 use crate::action::{Action, Outcome};
 use crate::controller::{Controller, Key};
 use crate::daemon_set::fit::demand_of;
@@ -40,6 +43,7 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
             change.before.and_then(class) != change.after.and_then(class) || asks(change.before) != asks(change.after)
         }
         Resource::INGRESS_CLASSES => true,
+        _ if is_config_map(change.object, security_settings::NAME) => true,
         Resource::GATEWAYS | Resource::GATEWAY_CLASSES => gateway::asks_otherwise(change),
         _ => {
             let is_own = is_it(change.object) || service::is_it(change.object);
@@ -49,6 +53,8 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
     if concerns {
         keys.insert(Key::new(Controller::IngressDaemon, reference()));
     }
+    let nodes = nodes::to_warn(world, change).into_iter();
+    keys.extend(nodes.map(|node| Key::new(Controller::IngressDaemon, node.reference.clone())));
 }
 
 fn class(ingress: &Entry) -> Option<&str> {
@@ -101,17 +107,25 @@ pub(super) fn serving(node: DaemonNode<'_>) -> Option<&Entry> {
 }
 
 pub(crate) fn reconcile(world: &World, object: &ObjectRef, now: Moment) -> Outcome {
+    if object.resource == Resource::NODES {
+        return Outcome::of(world.get(object).and_then(|node| nodes::warning(world, node)).into_iter().collect());
+    }
     let is_named = |class| world.ingresses_of(Some(class)).next().is_some();
     let is_wanted = served_classes(world).flatten().any(is_named) || gateway::is_any_served(world);
+    // Nodes are labelled before the DaemonSet asks for the label, so that no proxy stops in between.
+    let is_needed = present(world).is_some() || (is_wanted && world.get(object).is_none());
+    let labelling = if is_needed { nodes::label(world, present(world)) } else { Vec::new() };
     let action = match (world.get(object), is_wanted) {
+        _ if !labelling.is_empty() => None,
         (None, true) => Some(create(world)),
         (None, false) => None,
         (Some(set), _) if set.is_deleting() || !is_ours(set) => None,
-        (Some(set), true) => mend(set).or_else(|| upgrade::settle(world, set)),
-        (Some(set), false) if !upgrade::is_as_made(set) => None,
+        (Some(set), true) => mend(set).or_else(|| nodes::restrict(world, set)).or_else(|| upgrade::settle(world, set)),
+        (Some(set), false) if !upgrade::is_as_made(set) => nodes::restrict(world, set),
         (Some(set), false) => Some(Action::Delete { target: set.anyhow(), grace_seconds: None, propagation: None }),
     };
-    Outcome::of(action.into_iter().chain(service::settle(world)).chain(failover::settle(world, now)).collect())
+    let services = service::settle(world).into_iter().chain(failover::settle(world, now));
+    Outcome::of(labelling.into_iter().chain(action).chain(services).collect())
 }
 
 /// Gives it back its program, if somebody has taken that away.
@@ -128,7 +142,8 @@ fn mend(set: &Entry) -> Option<Action> {
 }
 
 fn create(world: &World) -> Action {
-    let (labels, pod) = (labels(), pod());
+    let (labels, mut pod) = (labels(), pod());
+    nodes::restrict_new(world, &mut pod);
     let mut metadata = json!({"labels": labels});
     if let Some(annotations) = upgrade::annotations(world, demand_of(pod.clone())) {
         metadata["annotations"] = annotations;

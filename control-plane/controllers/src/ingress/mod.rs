@@ -2,6 +2,8 @@
 //! decided here are
 //!
 //! - its DaemonSet, which is there while there is something to serve (daemon.rs),
+//! - which nodes run it (nodes.rs),
+//! - which namespace owns each host (hosts.rs),
 //! - when it changes to the program of another version (upgrade.rs),
 //! - its own address, where there are any for load balancers (service.rs),
 //! - who answers at a node's ports while it is not ready there (failover.rs),
@@ -10,14 +12,17 @@
 
 pub(crate) mod daemon;
 mod failover;
+pub(crate) mod hosts;
+mod nodes;
 pub(crate) mod secrets;
 pub(crate) mod service;
 pub(crate) mod status;
 mod upgrade;
 
 pub use xebec_api::ingress_class::{CONTROLLER, IS_DEFAULT};
+use xebec_api::security_settings::{self, Protection};
 
-use crate::resource::Resource;
+use crate::resource::{ObjectRef, Resource};
 use crate::world::{Entry, World};
 
 /// The namespace of the proxy.
@@ -31,6 +36,19 @@ pub const ROLE: &str = "system:ingress";
 
 /// How annotations of Ingresses end that admit clients by their addresses.
 const ADMITTING: &str = "-source-range";
+
+/// The source of these controllers' events.
+const COMPONENT: &str = "ingress-controller";
+
+/// Whether it is this ConfigMap of `kube-system`.
+fn is_config_map(object: &ObjectRef, name: &str) -> bool {
+    object.resource == Resource::CONFIG_MAPS && (&*object.namespace, &*object.name) == (NAMESPACE, name)
+}
+
+fn is_enforced(world: &World, protection: Protection) -> bool {
+    let settings = ObjectRef::new(Resource::CONFIG_MAPS, security_settings::NAMESPACE, security_settings::NAME);
+    protection.is_enforced(world.get(&settings).map(|map| map.object.to_value()).as_ref())
+}
 
 /// Whether an Ingress admits clients by their addresses.
 pub(crate) fn restricts(ingress: &Entry) -> bool {

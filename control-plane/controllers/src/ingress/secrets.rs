@@ -1,13 +1,14 @@
 //! Lets the proxy read the Secrets that Ingresses and Gateways name, and no others: in each namespace a Role lists them by name. So the proxy
-//! gets and watches them one by one; a list of all is refused to it.
+//! gets and watches them one by one; a list of all is refused to it. A Secret that holds something else, such as a token, is left out
+//! even if an Ingress names it.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use xebec_api::gateway::spec::GatewaySpec;
 
-use super::{NAME, NAMESPACE, ROLE, is_served};
-use crate::action::{Action, Outcome};
+use super::{COMPONENT, NAME, NAMESPACE, ROLE, is_served};
+use crate::action::{Action, EventType, Outcome};
 use crate::controller::{Controller, Key};
 use crate::gateway;
 use crate::resource::{ObjectRef, Resource};
@@ -32,6 +33,13 @@ pub(crate) fn interest(world: &World, change: &Transition<'_>, keys: &mut BTreeS
         Resource::GATEWAY_CLASSES if gateway::asks_otherwise(change) => {
             keys.extend(world.all(Resource::GATEWAYS).flat_map(namespaces).map(key));
         }
+        Resource::SECRETS if world.get(&ObjectRef::new(Resource::ROLES, &object.namespace, ROLE)).is_some() => {
+            keys.insert(key(&object.namespace));
+        }
+        // Without a Role, every Secret that is named there is unsuitable, or none is named.
+        Resource::SECRETS if is_named(world, object) => {
+            keys.insert(key(&object.namespace));
+        }
         Resource::REFERENCE_GRANTS => {
             keys.insert(key(&object.namespace));
         }
@@ -52,11 +60,46 @@ fn facts(ingress: &Entry) -> Option<&IngressFacts> {
     ingress.facts.ingress()
 }
 
+fn is_named(world: &World, secret: &ObjectRef) -> bool {
+    let mut ingresses = world.in_namespace(Resource::INGRESSES, &secret.namespace).filter_map(facts);
+    world.naming(secret).next().is_some() || ingresses.any(|facts| facts.secrets.contains(&*secret.name))
+}
+
+/// Why the proxy may not read a Secret. One that is missing is allowed, so that the proxy gets it as soon as it is created.
+fn unsuitable(world: &World, namespace: &str, name: &str, is_for_passwords: bool) -> Option<&'static str> {
+    let secret = world.get(&ObjectRef::new(Resource::SECRETS, namespace, name))?.object.to_value();
+    match secret["type"].as_str().unwrap_or("Opaque") {
+        "Opaque" if is_for_passwords || secret["data"].get("tls.key").is_some() => None,
+        "Opaque" => Some("it has no tls.key"),
+        _ if is_for_passwords => Some("passwords must be in a Secret of type Opaque"),
+        "kubernetes.io/tls" => None,
+        _ => Some("a certificate must be in a Secret of type kubernetes.io/tls or Opaque"),
+    }
+}
+
 pub(crate) fn reconcile(world: &World, namespace: &ObjectRef) -> Outcome {
-    let ingresses = world.in_namespace(Resource::INGRESSES, &namespace.name);
-    let named = ingresses.filter(|ingress| is_served(world, ingress)).filter_map(facts);
     let mut secrets = gateway::certificates(world, &namespace.name);
-    secrets.extend(named.flat_map(|facts| &facts.secrets).map(String::as_str));
+    secrets.retain(|name| unsuitable(world, &namespace.name, name, false).is_none());
+    let mut warnings = Vec::new();
+    let ingresses = world.in_namespace(Resource::INGRESSES, &namespace.name);
+    for ingress in ingresses.filter(|ingress| is_served(world, ingress)) {
+        let Some(facts) = facts(ingress) else { continue };
+        for name in &facts.secrets {
+            let Some(why) = unsuitable(world, &namespace.name, name, facts.passwords.as_ref() == Some(name)) else {
+                secrets.insert(name.as_str());
+                continue;
+            };
+            let message = format!("The proxy is not allowed to read Secret {name}: {why}");
+            warnings.push(Action::Emit(ingress.event(COMPONENT, EventType::Warning, "UnsuitableSecret", message)));
+        }
+    }
+    let mut outcome = allow(world, namespace, &secrets);
+    outcome.actions.extend(warnings);
+    outcome
+}
+
+/// Lets the proxy read exactly these Secrets of the namespace.
+fn allow(world: &World, namespace: &ObjectRef, secrets: &BTreeSet<&str>) -> Outcome {
     let [role, binding] =
         [Resource::ROLES, Resource::ROLE_BINDINGS].map(|resource| ObjectRef::new(resource, &namespace.name, ROLE));
     if secrets.is_empty() {

@@ -10,14 +10,13 @@ use k8s_openapi::api::core::v1::{LoadBalancerIngress, LoadBalancerStatus};
 use serde::Deserialize;
 use xebec_api::family::Family;
 
-use super::{daemon, is_served, served_classes, service};
+use super::{COMPONENT, daemon, is_served, served_classes, service};
 use crate::action::{Action, EventType, Outcome};
 use crate::controller::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::service_lb::{self, Port, pool, serving_on, takes_traffic};
 use crate::world::{DaemonNode, DaemonNodes, Entry, IngressFacts, Transition, World};
 
-const COMPONENT: &str = "ingress-controller";
 const HTTP: i32 = 80;
 const HTTPS: i32 = 443;
 /// Ingresses that are written to in one look; the next follows at once.

@@ -36,13 +36,17 @@ pub(super) fn settle(world: &World, set: &Entry) -> Option<Action> {
     if set.object.to_value()["spec"]["template"]["metadata"]["annotations"][VERSION] == version {
         return None;
     }
-    let template = json!({"metadata": {"annotations": {VERSION: version}}});
+    Some(patch_template(set, &json!({"metadata": {"annotations": {VERSION: version}}})))
+}
+
+/// Changes the pod template without making the DaemonSet count as changed by a user.
+pub(super) fn patch_template(set: &Entry, template: &Value) -> Action {
     let mut patch = json!({"spec": {"template": template}});
     if is_as_made(set) {
         let next = set.meta().generation + 1;
         patch["metadata"] = json!({"annotations": {GENERATION: next.to_string()}});
     }
-    Some(Action::Patch { target: set.exactly(), status: false, patch })
+    Action::Patch { target: set.exactly(), status: false, patch }
 }
 
 /// Whether nobody but us has changed what the DaemonSet asks for.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::networking::v1::{IngressClassSpec, IngressSpec};
-use xebec_api::{Object, ObjectError, SpecOf};
+use xebec_api::{Object, ObjectError, SpecOf, hosts};
 
 /// On an Ingress: its class, from before there was a field.
 const OLD_CLASS: &str = "kubernetes.io/ingress.class";
@@ -19,11 +19,16 @@ pub struct IngressFacts {
     pub secrets: BTreeSet<String>,
     /// Whether some of its hosts are reached by HTTPS.
     pub has_tls: bool,
+    /// The one of those Secrets that has passwords.
+    pub passwords: Option<String>,
+    /// All hosts that it names.
+    pub hosts: BTreeSet<String>,
 }
 
 impl IngressFacts {
     pub(super) fn read(object: &Object) -> Result<Self, ObjectError> {
         let spec = object.decode::<SpecOf<IngressSpec>>()?.spec.unwrap_or_default();
+        let hosts = hosts::of_ingress(&object.meta().annotations, &spec);
         let tls = spec.tls.unwrap_or_default();
         let (has_tls, meta) = (!tls.is_empty(), object.meta());
         let logins = meta.annotations.get(LOGINS).map(|name| match name.trim().split_once('/') {
@@ -31,10 +36,12 @@ impl IngressFacts {
             Some(_) => String::new(),
             None => name.trim().to_owned(),
         });
-        let secrets = tls.into_iter().filter_map(|tls| tls.secret_name).chain(logins);
+        let secrets = tls.into_iter().filter_map(|tls| tls.secret_name).chain(logins.clone());
         Ok(Self {
             class: spec.ingress_class_name.or_else(|| meta.annotations.get(OLD_CLASS).cloned()),
             has_tls,
+            passwords: logins,
+            hosts,
             secrets: secrets.filter(|name| !name.is_empty()).collect(),
         })
     }

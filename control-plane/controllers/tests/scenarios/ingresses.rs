@@ -1,5 +1,7 @@
 //! What surrounds the proxy for Ingresses: its daemons, its rights, and the addresses that Ingresses get.
 
+mod protections;
+
 use serde_json::Value;
 
 use super::service_lb::pool;

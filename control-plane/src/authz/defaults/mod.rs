@@ -10,7 +10,7 @@ mod programs;
 pub mod reconcile;
 
 use serde_json::{Value, json};
-use xebec_api::{acme, network_settings};
+use xebec_api::{acme, hosts, network_settings, security_settings};
 use xebec_controllers::ingress;
 
 use super::rbac::GROUP;
@@ -40,12 +40,13 @@ pub fn objects() -> Vec<Value> {
 }
 
 /// Roles and bindings of `kube-system`, each for one ConfigMap: servers of aggregated APIs are bound to the first to learn whom to believe.
-/// The proxy for Ingresses learns by the second what certificate authorities wait for, and by the third who is in front of it.
+/// The proxy for Ingresses reads the others: ACME challenges, its settings, the enforced protections, and the owners of hosts.
 pub fn namespaced() -> Vec<Value> {
     let components = ["system:kube-controller-manager", "system:kube-scheduler"];
     let authentication = "extension-apiserver-authentication";
     let proxy = ["system:serviceaccount:kube-system:ingress"];
-    let of_proxy = [acme::ANSWERS, network_settings::NAME].map(|name| reader(name, &proxy));
+    let of_proxy = [acme::ANSWERS, network_settings::NAME, security_settings::NAME, hosts::RECORD];
+    let of_proxy = of_proxy.map(|name| reader(name, &proxy));
     [reader(authentication, &components)].into_iter().chain(of_proxy).flatten().collect()
 }
 

@@ -138,6 +138,8 @@ fn one_config_map_may_be_read_and_no_other() {
     for (request, expect) in [
         ("system:serviceaccount:kube-system:ingress watch core/configmaps kube-system xebec-acme-answers", true),
         ("system:serviceaccount:kube-system:ingress watch core/configmaps kube-system xebec-network", true),
+        ("system:serviceaccount:kube-system:ingress watch core/configmaps kube-system xebec-security", true),
+        ("system:serviceaccount:kube-system:ingress watch core/configmaps kube-system xebec-hosts", true),
         ("system:serviceaccount:kube-system:ingress get core/configmaps kube-system xebec-acme", false),
         ("system:kube-scheduler get core/configmaps kube-system extension-apiserver-authentication", true),
         ("system:kube-scheduler get core/configmaps kube-system xebec-acme-answers", false),

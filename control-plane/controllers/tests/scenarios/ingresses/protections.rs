@@ -1,0 +1,141 @@
+//! Which nodes get the proxy, which Secrets it reads, and who owns a host.
+
+use super::*;
+
+const LABEL: &str = "node-restriction.kubernetes.io/ingress";
+
+fn config_map(name: &str) -> ObjectRef {
+    ObjectRef::new(Resource::CONFIG_MAPS, "kube-system", name)
+}
+
+fn cluster_with_mode(mode: &str) -> Cluster {
+    let mut cluster = cluster();
+    let metadata = json!({"name": "xebec-security", "namespace": "kube-system"});
+    let settings =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"ingress-nodes": mode}});
+    cluster.create(settings).unwrap();
+    cluster
+}
+
+/// The nodes for which there is a pod of the proxy.
+fn proxy_nodes(cluster: &mut Cluster) -> Vec<&'static str> {
+    cluster.settle();
+    let pods = cluster.all(Resource::PODS);
+    let has = |node: &&str| pods.iter().any(|pod| pod["spec"]["affinity"].to_string().contains(&format!("\"{node}\"")));
+    ["n1", "n2", "n3"].into_iter().filter(has).collect()
+}
+
+fn edit_node(cluster: &mut Cluster, name: &str, patch: Value) {
+    cluster.edit(&ObjectRef::cluster(Resource::NODES, name), patch);
+}
+
+fn tainted() -> Value {
+    json!({"spec": {"taints": [{"key": "builds", "effect": "NoSchedule"}]}})
+}
+
+#[test]
+fn a_node_that_joins_later_gets_no_proxy_until_an_administrator_labels_it() {
+    let mut cluster = cluster_with_mode("enforce");
+    cluster.create(ingress("web", "ours", &[])).unwrap();
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2"]);
+    cluster.create(node("n3", "True")).unwrap();
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2"]);
+    cluster.remove(&proxy());
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2"], "a new DaemonSet does not choose it either");
+    edit_node(&mut cluster, "n3", with(tainted(), json!({"metadata": {"labels": {LABEL: "true"}}})));
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2", "n3"]);
+}
+
+#[test]
+fn tainted_and_excluded_nodes_get_no_proxy() {
+    let mut cluster = cluster_with_mode("enforce");
+    let excluded =
+        |value| json!({"metadata": {"labels": {"node.kubernetes.io/exclude-from-external-load-balancers": value}}});
+    cluster.create(with(node("n3", "True"), excluded(json!("")))).unwrap();
+    cluster.create(ingress("web", "ours", &[])).unwrap();
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2"]);
+    edit_node(&mut cluster, "n3", excluded(Value::Null));
+    edit_node(&mut cluster, "n2", tainted());
+    assert_eq!(proxy_nodes(&mut cluster), ["n1"]);
+    edit_node(&mut cluster, "n2", json!({"spec": {"taints": null}}));
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2"]);
+}
+
+#[test]
+fn the_first_node_of_a_cluster_runs_a_proxy_that_was_there_before() {
+    let mut cluster = cluster_with_mode("enforce");
+    ["n1", "n2"].iter().for_each(|name| cluster.remove(&ObjectRef::cluster(Resource::NODES, name)));
+    cluster.create(ingress("web", "ours", &[])).unwrap();
+    cluster.settle();
+    cluster.create(node("n3", "True")).unwrap();
+    assert_eq!(proxy_nodes(&mut cluster), ["n3"]);
+}
+
+#[test]
+fn an_upgraded_cluster_is_warned_and_keeps_its_proxies_until_it_enforces_the_label() {
+    let mut cluster = cluster_with_mode("warn");
+    cluster.create(ingress("web", "ours", &[])).unwrap();
+    cluster.settle();
+    cluster.create(with(node("n3", "True"), tainted())).unwrap();
+    let n3 = ObjectRef::cluster(Resource::NODES, "n3");
+    assert!(cluster.due.contains(&Key::new(Controller::IngressDaemon, n3.clone())));
+    assert!(cluster.would(Controller::IngressDaemon, &n3).contains("IngressKeysExposed"));
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2", "n3"]);
+    cluster.edit(&config_map("xebec-security"), json!({"data": {"ingress-nodes": "enforce"}}));
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2"]);
+    cluster.edit(&config_map("xebec-security"), json!({"data": {"ingress-nodes": "warn"}}));
+    assert_eq!(proxy_nodes(&mut cluster), ["n1", "n2", "n3"]);
+    cluster.remove(&named("web"));
+    cluster.settle();
+    assert_eq!(cluster.get(&proxy()), None, "no user has changed it");
+}
+
+#[test]
+fn the_proxy_may_not_read_secrets_that_hold_no_certificate() {
+    let mut cluster = cluster();
+    cluster.create(ingress("web", "ours", &["database", "key", "registry"])).unwrap();
+    cluster.settle();
+    for (name, kind, key) in [
+        ("database", "Opaque", "password"),
+        ("key", "kubernetes.io/tls", "tls.key"),
+        ("registry", "kubernetes.io/dockerconfigjson", "tls.key"),
+    ] {
+        let metadata = json!({"name": name, "namespace": "default"});
+        let secret =
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": kind, "data": {key: "eA=="}});
+        cluster.create(secret).unwrap();
+    }
+    cluster.settle();
+    let role = cluster.get(&ObjectRef::new(Resource::ROLES, "default", "system:ingress")).unwrap();
+    assert_eq!(role["rules"][0]["resourceNames"], json!(["key"]));
+}
+
+#[test]
+fn a_host_stays_with_the_namespace_that_claimed_it_first() {
+    let mut cluster = cluster();
+    cluster.create(ingress("old", "ours", &[])).unwrap();
+    cluster.pass(2, |_| {});
+    let rules = json!({"spec": {"rules": [{"host": "*.shop.example"}]}});
+    let owner = with(ingress("web", "ours", &[]), with(rules.clone(), json!({"metadata": {"namespace": "shop"}})));
+    cluster.create(owner).unwrap();
+    cluster.settle();
+    cluster.edit(&named("old"), rules);
+    cluster.settle();
+    let record = |cluster: &Cluster| cluster.get(&config_map("xebec-hosts")).unwrap().clone();
+    assert_eq!(record(&cluster)["data"], json!({"_.shop.example": "shop"}));
+    assert_eq!(record(&cluster)["metadata"]["annotations"]["xebec.dev/cluster-ranges"], "10.42.0.0/16");
+    cluster.remove(&ObjectRef::new(Resource::INGRESSES, "shop", "web"));
+    cluster.settle();
+    assert_eq!(record(&cluster)["data"], json!({"_.shop.example": "default"}));
+}
+
+#[test]
+fn one_namespace_cannot_fill_the_record_of_hosts() {
+    let mut cluster = cluster();
+    let rules: Vec<Value> = (0..5_000).map(|number| json!({"host": format!("{number}.many.example")})).collect();
+    cluster.create(with(ingress("many", "ours", &[]), json!({"spec": {"rules": rules}}))).unwrap();
+    cluster.create(with(ingress("web", "ours", &["key"]), json!({"metadata": {"namespace": "shop"}}))).unwrap();
+    cluster.settle();
+    let data = cluster.get(&config_map("xebec-hosts")).unwrap()["data"].as_object().unwrap();
+    assert!(data.len() < 2_000 && data["shop.example"] == "shop", "{}", data.len());
+}
