@@ -1,82 +1,62 @@
-//! Whose a host is: the namespace's that has named it first.
+//! Applies the ownership of hosts ([`xebec_api::hosts`]) to certificates.
 //!
 //! The proxies answer the authority for every host. Without this, whoever may write an Ingress would get a key that others' clients trust.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::networking::v1::IngressSpec;
 use serde::de::DeserializeOwned;
+use xebec_api::SpecOf;
 use xebec_api::gateway::spec::GatewaySpec;
 use xebec_api::gateway::{GROUP, RouteKind};
-use xebec_api::kinds::INGRESS;
-use xebec_api::{Meta, SpecOf};
-use xebec_controllers::{ObjectRef, Resource};
+use xebec_api::hosts::{self, Claimant, ClaimantKind, Claims, Owners, Record};
+use xebec_api::kinds::{CONFIG_MAP, INGRESS, NAMESPACE};
+use xebec_api::security_settings::{self, Protection};
+use xebec_controllers::Resource;
 
 use super::desired::DesiredCertificate;
 use super::error::AcmeError;
 use crate::cache::{Cache, Stored};
 
-/// That an object names a host.
-struct Claim {
-    /// RFC 3339.
-    since: String,
-    by: ObjectRef,
-    /// The Gateways that a route attaches to: they may have certificates for its hosts.
-    gateways: Vec<ObjectRef>,
+/// The owners of all hosts. Where ownership is not enforced, wildcards do not count, as in earlier versions: certificates for hosts
+/// below another namespace's wildcard must still be renewed.
+pub(super) fn owners(cache: &Cache) -> Owners {
+    let by = |kind, stored: &Stored| Claimant::new(kind, stored.object.meta());
+    let of_ingress = |stored: &Stored| {
+        let hosts = hosts::of_ingress(&stored.object.meta().annotations, &spec::<IngressSpec>(stored)?);
+        Some((by(ClaimantKind::Ingress, stored), hosts))
+    };
+    let ingresses: Vec<_> = cache.list(&INGRESS, None).iter().filter_map(of_ingress).collect();
+    let mut gateways = custom(cache, Resource::GATEWAYS.plural);
+    gateways.retain(|stored| stored.object.meta().deletion_timestamp.is_none());
+    let of_gateway = |stored: &Stored| Some((by(ClaimantKind::Gateway, stored), spec::<GatewaySpec>(stored)?));
+    let gateways: Vec<_> = gateways.iter().filter_map(of_gateway).collect();
+    let mut routes = Vec::new();
+    for kind in RouteKind::ALL {
+        let of_route = |stored: &Stored| Some((by(ClaimantKind::Route(kind), stored), kind.read(&stored.object).ok()?));
+        routes.extend(custom(cache, kind.plural()).iter().filter_map(of_route));
+    }
+    let namespaces = cache.list(&NAMESPACE, None);
+    let mut claims = Claims::default();
+    ingresses.iter().for_each(|(by, hosts)| claims.add_ingress(by, hosts));
+    claims.add_gateways(
+        &Vec::from_iter(gateways.iter().map(|(by, spec)| (by, spec))),
+        &Vec::from_iter(routes.iter().map(|(by, spec)| (by, spec))),
+        &|name| namespaces.iter().map(|one| one.object.meta()).find(|meta| meta.name == name).map(|meta| &meta.labels),
+    );
+    let config_map = |namespace, name| cache.get(&CONFIG_MAP, Some(namespace), name).map(|map| map.to_value());
+    let security = config_map(security_settings::NAMESPACE, security_settings::NAME);
+    if !Protection::IngressHosts.is_enforced(security.as_ref()) {
+        claims.remove_wildcards();
+    }
+    let record = config_map(hosts::NAMESPACE, hosts::RECORD).map(|map| map["data"].clone());
+    claims.decide(&record.and_then(|data| serde_json::from_value::<Record>(data).ok()).unwrap_or_default()).0
 }
 
-/// By host, in lower case.
-#[derive(Default)]
-pub(super) struct Claims(BTreeMap<String, Vec<Claim>>);
-
-impl Claims {
-    pub(super) fn all(cache: &Cache) -> Claims {
-        let mut claims = Claims::default();
-        for ingress in cache.list(&INGRESS, None) {
-            let rules = spec::<IngressSpec>(&ingress).unwrap_or_default().rules.unwrap_or_default();
-            let hosts = rules.into_iter().filter_map(|rule| rule.host).collect();
-            claims.add(Resource::INGRESSES, ingress.object.meta(), hosts, &[]);
-        }
-        for gateway in custom(cache, Resource::GATEWAYS.plural) {
-            let listeners = spec::<GatewaySpec>(&gateway).unwrap_or_default().listeners;
-            let hosts = listeners.into_iter().map(|listener| listener.hostname).collect();
-            claims.add(Resource::GATEWAYS, gateway.object.meta(), hosts, &[]);
-        }
-        for kind in RouteKind::ALL {
-            let resource = Resource::routes(kind);
-            for route in custom(cache, resource.plural) {
-                let (meta, spec) = (route.object.meta(), kind.read(&route.object).unwrap_or_default());
-                let own = meta.namespace.as_deref().unwrap_or_default();
-                let named = spec.parent_refs.iter().filter_map(|parent| parent.gateway(own));
-                let gateways: Vec<ObjectRef> =
-                    named.map(|(namespace, name)| ObjectRef::new(Resource::GATEWAYS, namespace, name)).collect();
-                claims.add(resource, meta, spec.hostnames, &gateways);
-            }
-        }
-        claims
-    }
-
-    fn add(&mut self, resource: Resource, meta: &Meta, hosts: Vec<String>, gateways: &[ObjectRef]) {
-        let since = meta.creation_timestamp.clone().unwrap_or_default();
-        let by = ObjectRef::new(resource, meta.namespace.as_deref().unwrap_or_default(), &meta.name);
-        for host in hosts.into_iter().filter(|host| !host.is_empty()) {
-            let claim = Claim { since: since.clone(), by: by.clone(), gateways: gateways.to_vec() };
-            self.0.entry(host.to_ascii_lowercase()).or_default().push(claim);
-        }
-    }
-
-    /// Why a certificate is not to be had: another namespace has named one of its hosts before.
-    pub(super) fn refusal(&self, wanted: &DesiredCertificate) -> Option<AcmeError> {
-        let (asker, _) = &wanted.by;
-        let is_in_the_way = |claim: &&Claim| {
-            let is_older = (&claim.since, &claim.by) < (&wanted.since, asker);
-            is_older && claim.by.namespace != asker.namespace && !claim.gateways.contains(asker)
-        };
-        wanted.hosts.iter().find_map(|host| {
-            let claim = self.0.get(host)?.iter().find(is_in_the_way)?;
-            Some(AcmeError::Foreign { host: host.clone(), by: claim.by.to_string() })
-        })
-    }
+/// Why a certificate is not to be had: one of its hosts belongs to another namespace.
+pub(super) fn refusal(owners: &Owners, wanted: &DesiredCertificate) -> Option<AcmeError> {
+    wanted.hosts.iter().find_map(|host| {
+        let owner = owners.of(host).filter(|owner| !owner.permits(&wanted.by.0.namespace))?;
+        Some(AcmeError::Foreign { host: host.clone(), namespace: owner.claimant.namespace.clone() })
+    })
 }
 
 /// What an object asks for, if that can be read.

@@ -29,8 +29,6 @@ pub(super) struct DesiredCertificate {
     pub(super) hosts: BTreeSet<String>,
     /// Who hears what becomes of it, with its uid: the first that names the Secret.
     pub(super) by: (ObjectRef, String),
-    /// When that was created, in RFC 3339.
-    pub(super) since: String,
 }
 
 /// Everything that is wanted.
@@ -109,8 +107,7 @@ impl DesiredCertificates {
         }
         let namespace = meta.namespace.clone().unwrap_or_default();
         let by = (ObjectRef::new(resource, &namespace, &meta.name), meta.uid.clone());
-        let since = meta.creation_timestamp.clone().unwrap_or_default();
-        let new = || DesiredCertificate { hosts: BTreeSet::new(), by, since };
+        let new = || DesiredCertificate { hosts: BTreeSet::new(), by };
         self.0.entry((namespace, secret.to_owned())).or_insert_with(new).hosts.extend(hosts);
     }
 }

@@ -1,6 +1,9 @@
 //! Why there is no certificate.
 
+use std::time::Duration;
+
 use xebec_api::Status;
+use xebec_api::hosts::SHARE_WITH;
 
 /// What went wrong on the way to one.
 #[derive(Debug, thiserror::Error)]
@@ -13,8 +16,8 @@ pub(super) enum AcmeError {
     Authority(#[from] instant_acme::Error),
     #[error("{0} is a wildcard, which the authority would have to ask the name's DNS about; only HTTP is supported")]
     Wildcard(String),
-    #[error("host {host} is that of {by} in another namespace, which is older")]
-    Foreign { host: String, by: String },
+    #[error("host {host} belongs to namespace {namespace}, which can share it by the annotation {SHARE_WITH}")]
+    Foreign { host: String, namespace: String },
     #[error("the authority has no challenge by HTTP for {0}")]
     NoHttp(String),
     #[error("the authority did not find the answer at port 80 of {0}")]
@@ -33,4 +36,20 @@ pub(super) enum AcmeError {
     Taken,
     #[error("the cluster does not take it")]
     Cluster(#[from] Status),
+}
+
+/// A response with `Retry-After`. The ACME library drops that header, so our HTTP client passes it on as an error.
+#[derive(Debug, thiserror::Error)]
+#[error("{detail}; it asks to wait for {} s", .wait.as_secs())]
+pub(super) struct RetryAfter {
+    pub(super) wait: Duration,
+    pub(super) detail: String,
+}
+
+impl AcmeError {
+    /// How long the authority wants not to be asked again.
+    pub(super) fn retry_after(&self) -> Option<Duration> {
+        let AcmeError::Authority(instant_acme::Error::Other(error)) = self else { return None };
+        error.downcast_ref::<RetryAfter>().map(|refusal| refusal.wait)
+    }
 }

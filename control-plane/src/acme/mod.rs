@@ -7,7 +7,7 @@
 //!                                 account      └─ answers ─▶ ConfigMap ─▶ the proxy of each node, which the authority asks
 //! ```
 //!
-//! The leader looks at everything again and again, and remembers only what has failed: an authority refuses who asks too often.
+//! The leader looks at everything again and again, and remembers what has failed and what was issued lately: an authority refuses who asks too often.
 
 mod account;
 mod answers;
@@ -16,12 +16,14 @@ mod desired;
 mod error;
 mod issued;
 mod order;
+mod recent;
+mod renewal_info;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod web;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use instant_acme::Account;
@@ -34,9 +36,11 @@ use xebec_proto::causes::chain;
 use xebec_proto::ticks::every;
 use xebec_store::Leadership;
 
-use self::claims::Claims;
 use self::desired::{DesiredCertificate, SecretName};
 use self::error::AcmeError;
+use self::issued::{Certificate, Content};
+use self::recent::Recent;
+use self::renewal_info::RenewalInfo;
 use self::settings::Settings;
 use crate::registry::Registry;
 use crate::runtime::{AUTHOR, Recorder, recorder};
@@ -56,11 +60,13 @@ const CONCURRENCY: usize = 8;
 /// After a first failure; each further one doubles it. Let's Encrypt takes five failures of a host in an hour.
 const PAUSE: Duration = Duration::from_secs(120);
 const LONGEST_PAUSE: Duration = Duration::from_secs(6 * 3600);
+/// Between two events about a Secret that is not ours; events expire after an hour.
+const REMINDER: Duration = Duration::from_secs(1800);
 
 /// Whenever this master leads, until shutdown.
 pub(crate) async fn run(registry: Registry, leadership: watch::Receiver<Leadership>, shutdown: CancellationToken) {
     let (recorder, telling) = recorder(registry.clone(), AUTHOR);
-    let keeper = Keeper { registry, recorder, spread: SPREAD, failed: BTreeMap::new() };
+    let keeper = Keeper::new(registry, recorder, SPREAD);
     tokio::select! {
         () = shutdown.cancelled() => {}
         () = keep(keeper, leadership) => {}
@@ -92,30 +98,41 @@ struct FailedOrder {
     until: Instant,
 }
 
+/// A certificate that its Secret lacks, or that is to be renewed.
+struct Due {
+    secret: SecretName,
+    wanted: DesiredCertificate,
+    /// The identifier of the one that is there.
+    replaces: Option<String>,
+}
+
 struct Keeper {
     registry: Registry,
     recorder: Recorder,
     spread: Duration,
     failed: BTreeMap<SecretName, FailedOrder>,
+    recent: Recent,
+    renewal_info: RenewalInfo,
+    /// When each Secret that is not ours was last reported.
+    foreign: BTreeMap<SecretName, Instant>,
 }
 
 impl Keeper {
+    fn new(registry: Registry, recorder: Recorder, spread: Duration) -> Keeper {
+        let (failed, recent, renewal_info, foreign) = Default::default();
+        Keeper { registry, recorder, spread, failed, recent, renewal_info, foreign }
+    }
+
     /// Gets every certificate that is due.
     async fn turn(&mut self) {
-        let cache = self.registry.cache().clone();
-        let Some(settings) = Settings::read(&cache) else { return };
+        let Some(settings) = Settings::read(self.registry.cache()) else { return };
         // Who has just begun to lead may not know the newest certificates yet.
         if self.registry.read_barrier(Instant::now() + BARRIER).await.is_err() {
             return;
         }
-        let mut wanted = desired::all(&cache);
-        self.failed.retain(|secret, _| wanted.contains_key(secret));
-        let now = self.registry.now().as_second();
-        wanted.retain(|secret, wanted| {
-            issued::is_due(&cache, secret, wanted, &settings.directory, now) && self.may_try(secret, wanted, &settings)
-        });
-        if !wanted.is_empty() {
-            self.get(wanted, &settings, &Claims::all(&cache)).await;
+        let due = self.due(&settings).await;
+        if !due.is_empty() {
+            self.get(due, &settings).await;
         }
         // There may be some of a leader that did not come to this.
         if let Err(status) = answers::clear(&self.registry).await {
@@ -123,20 +140,66 @@ impl Keeper {
         }
     }
 
-    async fn get(&mut self, wanted: BTreeMap<SecretName, DesiredCertificate>, settings: &Settings, claims: &Claims) {
-        let mut allowed = BTreeMap::new();
-        for (secret, one) in wanted {
-            match claims.refusal(&one) {
-                Some(error) => self.fail(secret, one, settings, &error),
-                None => drop(allowed.insert(secret, one)),
+    async fn due(&mut self, settings: &Settings) -> Vec<Due> {
+        let cache = self.registry.cache().clone();
+        let wanted = desired::all(&cache);
+        self.failed.retain(|secret, _| wanted.contains_key(secret));
+        self.foreign.retain(|_, reported| reported.elapsed() < REMINDER);
+        self.recent.forget_old(Instant::now());
+        let (mut due, mut current) = (Vec::new(), Vec::new());
+        for (secret, wanted) in wanted {
+            match issued::content(&cache, &secret, &wanted, &settings.directory) {
+                Content::Missing => due.push(Due { secret, wanted, replaces: None }),
+                Content::Foreign => self.report_foreign(secret, &wanted),
+                Content::Current(leaf) => current.push((secret, wanted, leaf)),
             }
         }
-        if allowed.is_empty() {
+        let ids: BTreeSet<&str> = current.iter().filter_map(|(.., leaf)| leaf.id.as_deref()).collect();
+        self.renewal_info.refresh(settings, &ids).await;
+        let now = self.registry.now().as_second();
+        current.retain(|(.., leaf)| self.renewal_info.due(leaf) <= now);
+        due.extend(current.into_iter().map(|(secret, wanted, leaf)| Due { secret, wanted, replaces: leaf.id }));
+        due.retain(|one| self.may_try(&one.secret, &one.wanted, settings) || self.reusable(one, settings).is_some());
+        due
+    }
+
+    fn report_foreign(&mut self, secret: SecretName, wanted: &DesiredCertificate) {
+        if self.foreign.contains_key(&secret) {
+            return;
+        }
+        let ((namespace, name), mark) = (&secret, issued::DIRECTORY);
+        let message = format!(
+            "Secret {name} was made by somebody else, such as cert-manager, so the cluster does not renew its certificate. \
+             To hand it over: kubectl annotate secret -n {namespace} {name} {mark}=adopt"
+        );
+        self.tell(wanted, EventType::Warning, "CertificateNotManaged", message);
+        self.foreign.insert(secret, Instant::now());
+    }
+
+    fn reusable(&self, due: &Due, settings: &Settings) -> Option<&Certificate> {
+        self.recent.reusable(&due.secret, (&due.wanted.hosts, &settings.directory), Instant::now())
+    }
+
+    async fn get(&mut self, due: Vec<Due>, settings: &Settings) {
+        let (owners, mut to_order) = (claims::owners(self.registry.cache()), Vec::new());
+        for one in due {
+            match (claims::refusal(&owners, &one.wanted), self.reusable(&one, settings).cloned()) {
+                (Some(error), _) => self.fail(one, settings, &error),
+                // It is due although it has just been issued; the next one waits.
+                (None, Some(kept)) if self.is_in_place(&one, settings, &kept) => {}
+                (None, Some(kept)) => {
+                    let stored = store(&self.registry, &one, &settings.directory, kept).await;
+                    self.finish(one, settings, stored);
+                }
+                (None, None) => to_order.push(one),
+            }
+        }
+        if to_order.is_empty() {
             return;
         }
         match account::open(&self.registry, settings).await {
-            Ok(account) => self.order(&account, settings, allowed).await,
-            Err(error) => allowed.into_iter().for_each(|(secret, one)| self.fail(secret, one, settings, &error)),
+            Ok(account) => self.order(&account, settings, to_order).await,
+            Err(error) => to_order.into_iter().for_each(|one| self.fail(one, settings, &error)),
         }
     }
 
@@ -147,46 +210,58 @@ impl Keeper {
         })
     }
 
-    async fn order(
-        &mut self,
-        account: &Account,
-        settings: &Settings,
-        wanted: BTreeMap<SecretName, DesiredCertificate>,
-    ) {
+    fn is_in_place(&self, due: &Due, settings: &Settings, certificate: &Certificate) -> bool {
+        let cache = self.registry.cache();
+        matches!(issued::content(cache, &due.secret, &due.wanted, &settings.directory), Content::Current(_))
+            && issued::holds(cache, &due.secret, certificate)
+    }
+
+    async fn order(&mut self, account: &Account, settings: &Settings, due: Vec<Due>) {
         let mut ordering = JoinSet::new();
-        let mut waiting = wanted.into_iter();
+        let mut waiting = due.into_iter();
         loop {
             while ordering.len() < CONCURRENCY
-                && let Some((secret, wanted)) = waiting.next()
+                && let Some(due) = waiting.next()
             {
-                let (registry, account) = (self.registry.clone(), account.clone());
-                let directory = settings.directory.clone();
-                ordering.spawn(Job { registry, account, directory, spread: self.spread, secret, wanted }.run());
+                let (registry, directory) = (self.registry.clone(), settings.directory.clone());
+                ordering.spawn(Job { registry, account: account.clone(), directory, spread: self.spread, due }.run());
             }
             match ordering.join_next().await {
                 None => return,
-                Some(Ok((job, Ok(())))) => self.succeed(job.secret, &job.wanted),
-                Some(Ok((job, Err(error)))) => self.fail(job.secret, job.wanted, settings, &error),
+                Some(Ok((due, Ok((certificate, stored))))) => {
+                    let wanted = (&due.wanted.hosts, settings.directory.as_str());
+                    self.recent.add(&due.secret, wanted, certificate, Instant::now());
+                    self.finish(due, settings, stored);
+                }
+                Some(Ok((due, Err(error)))) => self.fail(due, settings, &error),
                 Some(Err(error)) => tracing::error!(%error, "an order of a certificate ended by a fault"),
             }
         }
     }
 
-    fn succeed(&mut self, secret: SecretName, wanted: &DesiredCertificate) {
-        let (namespace, name) = &secret;
+    fn finish(&mut self, due: Due, settings: &Settings, stored: StoreResult) {
+        if let Err(error) = stored {
+            return self.fail(due, settings, &error);
+        }
+        let (namespace, name) = &due.secret;
         tracing::info!(namespace, name, "a Secret has a new certificate");
-        self.tell(wanted, EventType::Normal, "CertificateIssued", format!("Secret {name} has a new certificate"));
-        self.failed.remove(&secret);
+        self.tell(&due.wanted, EventType::Normal, "CertificateIssued", format!("Secret {name} has a new certificate"));
+        self.recent.mark_stored(&due.secret);
+        self.failed.remove(&due.secret);
     }
 
-    fn fail(&mut self, secret: SecretName, wanted: DesiredCertificate, settings: &Settings, error: &AcmeError) {
+    fn fail(&mut self, Due { secret, wanted, .. }: Due, settings: &Settings, error: &AcmeError) {
+        // Writing a kept certificate is retried at every turn, but reported no more often than an order would be.
+        if !self.may_try(&secret, &wanted, settings) {
+            return;
+        }
         let message = format!("no certificate for Secret {}: {}", secret.1, chain(error));
         tracing::warn!(namespace = secret.0, reason = message, "a certificate is not issued");
         self.tell(&wanted, EventType::Warning, "CertificateFailed", message);
         let is_same = |before: &FailedOrder| before.wanted == wanted && before.settings == *settings;
         let times = self.failed.get(&secret).filter(|before| is_same(before)).map_or(0, |before| before.times);
         let pause = PAUSE.saturating_mul(2_u32.saturating_pow(times)).min(LONGEST_PAUSE);
-        let until = Instant::now() + pause;
+        let until = Instant::now() + pause.max(error.retry_after().unwrap_or_default());
         let failed = FailedOrder { wanted, settings: settings.clone(), times: times.saturating_add(1), until };
         self.failed.insert(secret, failed);
     }
@@ -197,24 +272,34 @@ impl Keeper {
     }
 }
 
+/// Whether a certificate has reached its Secret.
+type StoreResult = Result<(), AcmeError>;
+
 /// One certificate on its way.
 struct Job {
     registry: Registry,
     account: Account,
     directory: String,
     spread: Duration,
-    secret: SecretName,
-    wanted: DesiredCertificate,
+    due: Due,
 }
 
 impl Job {
-    async fn run(self) -> (Job, Result<(), AcmeError>) {
-        let done = timeout(PATIENCE, self.work()).await.unwrap_or(Err(AcmeError::Late));
-        (self, done)
+    async fn run(self) -> (Due, Result<(Certificate, StoreResult), AcmeError>) {
+        let done = self.work().await;
+        (self.due, done)
     }
 
-    async fn work(&self) -> Result<(), AcmeError> {
-        let certificate = order::place(&self.account, &self.wanted.hosts, &self.registry, self.spread).await?;
-        issued::keep(&self.registry, &self.secret, &self.wanted, &self.directory, certificate).await
+    async fn work(&self) -> Result<(Certificate, StoreResult), AcmeError> {
+        let (hosts, replaces) = (&self.due.wanted.hosts, self.due.replaces.as_deref());
+        let ordering = order::place(&self.account, hosts, replaces, &self.registry, self.spread);
+        let certificate = timeout(PATIENCE, ordering).await.unwrap_or(Err(AcmeError::Late))?;
+        let stored = store(&self.registry, &self.due, &self.directory, certificate.clone()).await;
+        Ok((certificate, stored))
     }
+}
+
+async fn store(registry: &Registry, due: &Due, directory: &str, certificate: Certificate) -> StoreResult {
+    let writing = issued::keep(registry, &due.secret, &due.wanted, directory, certificate);
+    timeout(PATIENCE, writing).await.unwrap_or(Err(AcmeError::Late))
 }

@@ -4,24 +4,25 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use instant_acme::{
-    Account, AuthorizationHandle, AuthorizationStatus, ChallengeType, Identifier, NewOrder, Order, OrderStatus,
-    RetryPolicy,
+    Account, AuthorizationHandle, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier,
+    NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use rcgen::{CertificateParams, DistinguishedName};
 use xebec_proto::key;
 
 use super::answers;
-use super::error::AcmeError;
+use super::error::{AcmeError, RetryAfter};
 use super::issued::Certificate;
 use crate::registry::Registry;
 
 /// For the authority to ask, and to sign.
 const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90));
 
-/// A new certificate for these hosts. Answers take a while to `spread`.
+/// A new certificate for these hosts. It `replaces` the one with this identifier. Answers take a while to `spread`.
 pub(super) async fn place(
     account: &Account,
     hosts: &BTreeSet<String>,
+    replaces: Option<&str>,
     registry: &Registry,
     spread: Duration,
 ) -> Result<Certificate, AcmeError> {
@@ -29,7 +30,7 @@ pub(super) async fn place(
         return Err(AcmeError::Wildcard(wildcard.clone()));
     }
     let identifiers: Vec<Identifier> = hosts.iter().cloned().map(Identifier::Dns).collect();
-    let mut order = account.new_order(&NewOrder::new(&identifiers)).await?;
+    let mut order = open(account, &identifiers, replaces).await?;
     if answer(&mut order, registry).await? {
         tokio::time::sleep(spread).await;
         ready(&mut order).await?;
@@ -43,6 +44,19 @@ pub(super) async fn place(
     let request = params.serialize_request(&key).map_err(AcmeError::Key)?;
     order.finalize_csr(request.der()).await?;
     Ok(Certificate { chain: order.poll_certificate(&POLLING).await?, key: key.serialize_pem() })
+}
+
+/// An authority refuses `replaces` if it lacks ARI, if another account got that certificate, or if an earlier order named it.
+async fn open(account: &Account, identifiers: &[Identifier], replaces: Option<&str>) -> Result<Order, AcmeError> {
+    if let Some((key_id, serial)) = replaces.and_then(|id| id.split_once('.')) {
+        let replaced = CertificateIdentifier { authority_key_identifier: key_id.into(), serial: serial.into() };
+        match account.new_order(&NewOrder::new(identifiers).replaces(replaced)).await {
+            Ok(order) => return Ok(order),
+            Err(Error::Other(error)) if error.is::<RetryAfter>() => return Err(Error::Other(error).into()),
+            Err(error) => tracing::debug!(%error, "ordering a certificate without naming the one that it replaces"),
+        }
+    }
+    Ok(account.new_order(&NewOrder::new(identifiers)).await?)
 }
 
 /// Whether the authority remembers a host from a former order.

@@ -1,4 +1,5 @@
 mod authority;
+mod limits;
 
 use rustls::sign::CertifiedKey;
 use serde_json::{Value, json};
@@ -30,8 +31,7 @@ impl Cluster {
         fixture.create(&settings_map(), settings).await.unwrap();
         let (recorder, telling) = recorder(fixture.registry.clone(), AUTHOR);
         tokio::spawn(telling);
-        let keeper =
-            Keeper { registry: fixture.registry.clone(), recorder, spread: Duration::ZERO, failed: BTreeMap::new() };
+        let keeper = Keeper::new(fixture.registry.clone(), recorder, Duration::ZERO);
         Cluster { fixture, keeper, authority }
     }
 
@@ -60,6 +60,19 @@ impl Cluster {
     async fn orders(&mut self) -> usize {
         self.keeper.turn().await;
         self.authority.orders()
+    }
+
+    /// The next turn is that of a master which remembers nothing.
+    fn change_leader(&mut self) {
+        self.keeper = Keeper::new(self.fixture.registry.clone(), self.keeper.recorder.clone(), Duration::ZERO);
+    }
+
+    /// Waits for an event with this reason, and returns its message.
+    async fn event(&self, reason: &str) -> String {
+        let cache = &self.fixture.cache;
+        let find = || cache.list(&EVENT, None).iter().map(|event| event.to_value()).find(|one| one["reason"] == reason);
+        timeout(Duration::from_secs(60), cache.wait_until(|| find().is_some())).await.expect(reason);
+        find().unwrap()["message"].as_str().unwrap().to_owned()
     }
 
     fn secret(&self) -> Option<Value> {
@@ -111,7 +124,7 @@ async fn whoever_takes_over_gets_the_certificate_and_leaves_no_answers_behind() 
             () = cache.wait_until(|| cache.revision() >= last) => true,
             () = cluster.keeper.turn() => false,
         };
-        cluster.keeper.failed.clear();
+        cluster.change_leader();
         assert!(cluster.orders().await <= 2, "after {writes} writes");
         assert!(cluster.secret().is_some(), "after {writes} writes");
         assert_eq!(cluster.authority.accounts(), 1, "after {writes} writes");
@@ -181,6 +194,30 @@ async fn secrets_of_others_stay_as_they_are() {
     cluster.fixture.create(&target("secrets", Some("default"), "tls"), own).await.unwrap();
     cluster.ingress(&["a.example"]).await;
     assert_eq!(cluster.orders().await, 0);
+    assert!(cluster.event("CertificateNotManaged").await.contains("xebec.dev/acme-directory=adopt"));
+    let adopt = json!({"metadata": {"annotations": {"xebec.dev/acme-directory": "adopt"}}});
+    cluster.fixture.registry.merge(&cx(), &target("secrets", Some("default"), "tls"), adopt, "test").await.unwrap();
+    assert_eq!(cluster.orders().await, 1);
+}
+
+#[tokio::test]
+async fn a_host_belongs_to_its_recorded_owner_however_old_the_asking_ingress_is() {
+    for (host, key) in [("login.shop.example", "login.shop.example"), ("*.shop.example", "_.shop.example")] {
+        let mut cluster = Cluster::new((3, 1)).await;
+        let fixture = &cluster.fixture;
+        // By its name it counts as younger than the Ingress of `default`.
+        fixture.create(&target("namespaces", None, "shop"), json!({})).await.unwrap();
+        let theirs = json!({"spec": {"ingressClassName": "xebec", "rules": [{"host": host}]}});
+        fixture.create(&target("ingresses", Some("shop"), "web"), theirs).await.unwrap();
+        for (name, data) in
+            [("xebec-hosts", json!({key: "shop"})), ("xebec-security", json!({"ingress-hosts": "enforce"}))]
+        {
+            fixture.create(&target("configmaps", Some(NAMESPACE), name), json!({"data": data})).await.unwrap();
+        }
+        cluster.ingress(&["login.shop.example"]).await;
+        assert_eq!(cluster.orders().await, 0, "{host}");
+        assert!(cluster.event("CertificateFailed").await.contains("belongs to namespace shop"));
+    }
 }
 
 #[tokio::test]

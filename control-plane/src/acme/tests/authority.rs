@@ -1,5 +1,5 @@
 //! A small certificate authority on loopback. It speaks as much ACME as an order takes, and signs for hosts whose answers it finds where the
-//! proxies find them; but for those that are called `unreachable`.
+//! proxies find them; but for those that are called `unreachable`. It refuses orders for `limited.example` for a day.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -40,6 +40,8 @@ struct Books {
     /// The thumbprints of their keys.
     accounts: Vec<String>,
     orders: Vec<Order>,
+    /// It gives renewal information: all certificates should have been renewed in 2029.
+    wants_renewals: bool,
 }
 
 #[derive(Default)]
@@ -47,6 +49,7 @@ struct Order {
     /// Whether each is proven; absent: it was not asked for yet.
     hosts: BTreeMap<String, Option<bool>>,
     certificate: Option<String>,
+    replaces: Value,
 }
 
 impl Authority {
@@ -72,6 +75,15 @@ impl Authority {
         self.desk.books.lock().unwrap().orders.len()
     }
 
+    pub(super) fn ask_for_renewals(&self) {
+        self.desk.books.lock().unwrap().wants_renewals = true;
+    }
+
+    /// The identifier of the certificate that the last order replaces.
+    pub(super) fn replaced(&self) -> Value {
+        self.desk.books.lock().unwrap().orders.last().unwrap().replaces.clone()
+    }
+
     pub(super) fn accounts(&self) -> usize {
         self.desk.books.lock().unwrap().accounts.len()
     }
@@ -91,6 +103,13 @@ async fn serve(desk: Arc<Desk>, request: Request) -> Response {
         ["directory"] => (None, desk.directory()),
         ["nonce"] => (None, Value::Null),
         ["account"] => (Some("account/0".to_owned()), desk.enrol(&part("protected")["jwk"])),
+        ["renewal", _] => {
+            (None, json!({"suggestedWindow": {"start": "2029-12-20T00:00:00Z", "end": "2029-12-21T00:00:00Z"}}))
+        }
+        ["orders"] if part("payload")["identifiers"][0]["value"] == "limited.example" => {
+            let refusal = Response::builder().status(429).header("retry-after", "86400");
+            return refusal.body(Body::from(json!({"detail": "too many certificates"}).to_string())).unwrap();
+        }
         ["orders"] => {
             let number = desk.open(&part("payload"));
             (Some(format!("orders/{number}")), desk.order(number))
@@ -121,7 +140,8 @@ fn token(number: usize, host: &str) -> String {
 impl Desk {
     fn directory(&self) -> Value {
         let url = |path: &str| format!("{}/{path}", self.address);
-        json!({"newNonce": url("nonce"), "newAccount": url("account"), "newOrder": url("orders")})
+        let renewal = self.books.lock().unwrap().wants_renewals.then(|| url("renewal"));
+        json!({"newNonce": url("nonce"), "newAccount": url("account"), "newOrder": url("orders"), "renewalInfo": renewal})
     }
 
     fn enrol(&self, key: &Value) -> Value {
@@ -135,13 +155,13 @@ impl Desk {
         let hosts = wish["identifiers"].as_array().unwrap().iter();
         let hosts = hosts.map(|host| (host["value"].as_str().unwrap().to_owned(), None)).collect();
         let mut books = self.books.lock().unwrap();
-        books.orders.push(Order { hosts, certificate: None });
+        books.orders.push(Order { hosts, certificate: None, replaces: wish["replaces"].clone() });
         books.orders.len() - 1
     }
 
     fn order(&self, number: usize) -> Value {
         let books = self.books.lock().unwrap();
-        let Order { hosts, certificate } = &books.orders[number];
+        let Order { hosts, certificate, replaces } = &books.orders[number];
         let status = match certificate {
             Some(_) => "valid",
             None if hosts.values().any(|proven| *proven == Some(false)) => "invalid",
@@ -152,6 +172,7 @@ impl Desk {
         json!({
             "status": status, "authorizations": hosts.keys().map(|host| url(host)).collect::<Vec<_>>(),
             "finalize": url("finalize"), "certificate": certificate.as_ref().map(|_| url("certificate")),
+            "replaces": replaces,
         })
     }
 
@@ -190,6 +211,7 @@ impl Desk {
         let request = URL_SAFE_NO_PAD.decode(wish["csr"].as_str().unwrap()).unwrap();
         let mut request = CertificateSigningRequestParams::from_der(&request.into()).unwrap();
         (request.params.not_before, request.params.not_after) = (self.sample.not_before, self.sample.not_after);
+        request.params.use_authority_key_identifier_extension = true;
         let certificate = request.signed_by(&self.issuer).unwrap().pem();
         self.books.lock().unwrap().orders[number].certificate = Some(certificate);
         self.order(number)
