@@ -17,6 +17,7 @@
 //! finishes the requests that are under way, and closes what is still open.
 
 mod access;
+mod admission;
 mod attempts;
 mod auth;
 mod client;
@@ -41,6 +42,7 @@ mod redirect;
 mod refusal;
 mod request_target;
 mod resolver;
+mod shares;
 mod status;
 mod stream;
 #[cfg(test)]
@@ -50,6 +52,7 @@ mod tunnel;
 mod upload;
 mod workers;
 
+use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -60,13 +63,14 @@ use arc_swap::ArcSwap;
 use http::StatusCode;
 use rustls::sign::CertifiedKey;
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::table::{Backend, ConnectionRoute, EntryPoint, Table};
+use crate::table::{Backend, ConnectionRoute, EntryPoint, Route, Table};
+use admission::Admission;
 use auth::Logins;
 use connect::Connector;
 use connections::Connections;
@@ -75,6 +79,7 @@ use listener::Listener;
 use metrics::Metrics;
 use peers::Peers;
 use resolver::Resolver;
+use shares::Shares;
 use workers::Workers;
 
 /// Whoever asks whether something was heard waits for it no longer.
@@ -133,11 +138,12 @@ struct Shared {
     resolver: Resolver,
     logins: Logins,
     connections: Arc<Connections>,
+    admission: Admission,
     gateway_listeners: GatewayListeners,
-    /// One for each copy of a request.
-    mirrors: Arc<Semaphore>,
-    /// One for each client that sends datagrams.
-    flows: Arc<Semaphore>,
+    /// One for each copy of a request, by namespace.
+    mirrors: Arc<Shares>,
+    /// One for each client that sends datagrams, by namespace.
+    flows: Arc<Shares>,
     /// Shown for hosts without a certificate.
     spare: Arc<CertifiedKey>,
     metrics: Metrics,
@@ -179,9 +185,10 @@ impl Proxy {
             resolver: Resolver::default(),
             logins: Logins::default(),
             connections: Connections::new(config.connections),
+            admission: Admission::new(config.connections),
             gateway_listeners: GatewayListeners::new(address.ip()),
-            mirrors: Arc::new(Semaphore::new(mirror::MOST)),
-            flows: Arc::new(Semaphore::new(config.connections)),
+            mirrors: Shares::new(mirror::MOST),
+            flows: Shares::new(config.connections),
             spare: Arc::new(tls::spare()?),
             metrics: Metrics::default(),
             has_table: AtomicBool::new(false),
@@ -266,10 +273,18 @@ impl Shared {
     }
 
     /// The backend with the addresses that it has now, where only DNS knows them.
-    async fn resolve(&self, backend: &Arc<Backend>) -> Arc<Backend> {
+    async fn resolve(&self, backend: &Arc<Backend>, route: &Route) -> Arc<Backend> {
         let Some((host, port)) = &backend.outside else { return backend.clone() };
-        let endpoints = Box::pin(self.resolver.resolve(host, *port)).await;
+        let endpoints = Box::pin(self.addresses(host, *port, route)).await;
         Arc::new(Backend { endpoints, ..(**backend).clone() })
+    }
+
+    /// The addresses of a host that this rule may lead to.
+    async fn addresses(&self, host: &str, port: u16, route: &Route) -> Vec<SocketAddr> {
+        let mut addresses = self.resolver.resolve(host, port).await;
+        let table = self.table.load();
+        addresses.retain(|address| table.may_reach(route, address.ip()));
+        addresses
     }
 
     /// Forgets what the table does not have.

@@ -6,6 +6,7 @@
 //! - `gateways`: the same for Gateways, by the ports where requests come in.
 //! - `backends`: the pods behind each Service that a rule names, from Services and EndpointSlices.
 //! - `certificates`: what to show to who asks for a host over TLS.
+//! - `ownership`: which namespace may serve which host. `destinations`: where it may send the proxy.
 //! - `settings`: among them, who may say for whom it asks.
 //!
 //! The host is chosen first, and then the path among those of that host: exact hosts before wildcards before rules without a host; exact
@@ -20,8 +21,10 @@ mod annotations;
 mod backends;
 mod certificates;
 mod conditions;
+mod destinations;
 mod filters;
 mod gateways;
+mod ownership;
 mod passwords;
 mod paths;
 mod problem;
@@ -41,7 +44,7 @@ mod world;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use http::HeaderValue;
@@ -51,9 +54,11 @@ use xebec_api::acme;
 use xebec_api::gateway::ports;
 use xebec_api::gateway::protocol::PortProtocol;
 
+pub(crate) use annotations::Rate;
 pub use annotations::{Affinity, ExternalAuth, Login, Options, Redirects};
 pub use backends::{Backend, Protocol};
-use certificates::Certificates;
+use certificates::{Certificates, is_for};
+use destinations::Destinations;
 pub use filters::{CorsPolicy, Filters, HeaderChange, change_headers};
 use gateways::{Gateways, Port};
 use passwords::Passwords;
@@ -75,6 +80,7 @@ pub struct Table {
     routes: Arc<Routes>,
     /// As the routes number them.
     backends: Vec<Arc<Backend>>,
+    destinations: Destinations,
     gateways: Arc<Gateways>,
     /// As the Gateways number them; absent: there is no such Service.
     of_gateways: Vec<Option<Arc<Backend>>>,
@@ -265,7 +271,19 @@ impl Table {
         let of_gateway =
             of_gateway.and_then(|(secrets, close)| Some((self.certificates.choose(secrets, host)?, close)));
         let of_ingress = if entry_point == EntryPoint::Https { self.certificates.find(host) } else { None };
-        of_gateway.into_iter().chain(of_ingress).max_by_key(|(_, closeness)| *closeness).map(|(found, _)| found)
+        let are_both = of_gateway.is_some() && of_ingress.is_some();
+        let all = of_gateway.into_iter().chain(of_ingress);
+        all.max_by_key(|(found, closeness)| (are_both && is_for(found, host), *closeness)).map(|(found, _)| found)
+    }
+
+    /// Whether the proxy may connect to an address that an ExternalName Service or `auth-url` of this rule resolves to.
+    pub(crate) fn may_reach(&self, route: &Route, address: IpAddr) -> bool {
+        self.destinations.permits(address, &route.owner.name.namespace)
+    }
+
+    /// Whether the rule's `auth-url` names a host that it may not reach.
+    pub(crate) fn refuses_auth_url(&self, route: &Route) -> bool {
+        self.destinations.refused_logins.contains(&route.owner.name)
     }
 
     /// Whether clients of this host can be sent to HTTPS.

@@ -25,7 +25,7 @@ const REST: u32 = 4;
 /// But no longer.
 const LONGEST: Duration = Duration::from_secs(2);
 /// Without one of these there is no table.
-const ALWAYS: [Subject; 7] = [
+const ALWAYS: [Subject; 9] = [
     Subject::All(Source::IngressClass),
     Subject::All(Source::Ingress),
     Subject::All(Source::Service),
@@ -33,6 +33,8 @@ const ALWAYS: [Subject; 7] = [
     Subject::Gateways,
     Subject::Answers,
     Subject::Settings,
+    Subject::Security,
+    Subject::Hosts,
 ];
 
 /// Feeds the proxy for as long as it is polled.

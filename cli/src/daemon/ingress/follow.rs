@@ -13,7 +13,7 @@ use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Streaming};
-use xebec_api::{acme, network_settings};
+use xebec_api::{acme, hosts, network_settings, security_settings};
 use xebec_ingress::table::{Name, Source};
 use xebec_proto::v1::watch_event::Type;
 use xebec_proto::v1::{Representation, Target, WatchEvent, WatchRequest};
@@ -44,6 +44,10 @@ pub(super) enum Subject {
     Answers,
     /// The ConfigMap that says who is in front of the proxy.
     Settings,
+    /// The ConfigMap that says which protections are enforced.
+    Security,
+    /// The ConfigMap with the owners of hosts.
+    Hosts,
 }
 
 impl Subject {
@@ -54,6 +58,8 @@ impl Subject {
             Subject::Secret(_) => Some(Source::Secret),
             Subject::Answers => Some(Source::Answers),
             Subject::Settings => Some(Source::Settings),
+            Subject::Security => Some(Source::Security),
+            Subject::Hosts => Some(Source::Hosts),
             Subject::Gateways => None,
         }
     }
@@ -77,6 +83,8 @@ impl Subject {
             Subject::Gateways => Name::new("", "gatewayclasses.gateway.networking.k8s.io"),
             Subject::Answers => Name::new(acme::NAMESPACE, acme::ANSWERS),
             Subject::Settings => Name::new(network_settings::NAMESPACE, network_settings::NAME),
+            Subject::Security => Name::new(security_settings::NAMESPACE, security_settings::NAME),
+            Subject::Hosts => Name::new(hosts::NAMESPACE, hosts::RECORD),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Who is let in by a password, and whom another service lets in.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ use crate::table::{Options, Protocol, RequestUrl, Route, password_fits};
 
 /// Passwords that are compared at once. Each may take a core for seconds.
 const CHECKS: usize = 2;
+/// Namespaces are spread over so many queues, each of which has one comparison at a time.
+const QUEUES: usize = 64;
 /// For a password to be compared, while others wait too.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Right passwords that are remembered.
@@ -37,24 +40,34 @@ const OF_PODS: [&str; 3] = ["x-forwarded-host", "x-forwarded-port", "x-forwarded
 pub(super) struct Logins {
     known: Mutex<BTreeSet<[u8; 32]>>,
     checks: Arc<Semaphore>,
+    /// A flood of wrong passwords for one namespace waits here, not ahead of all others.
+    queues: [Arc<Semaphore>; QUEUES],
+    hasher: RandomState,
 }
 
 impl Default for Logins {
     fn default() -> Logins {
-        Logins { known: Mutex::default(), checks: Arc::new(Semaphore::new(CHECKS)) }
+        Logins {
+            known: Mutex::default(),
+            checks: Arc::new(Semaphore::new(CHECKS)),
+            queues: std::array::from_fn(|_| Arc::new(Semaphore::new(1))),
+            hasher: RandomState::new(),
+        }
     }
 }
 
 impl Logins {
-    async fn is_right(&self, hash: String, password: Vec<u8>) -> bool {
+    async fn is_right(&self, namespace: &str, hash: String, password: Vec<u8>) -> bool {
         let key: [u8; 32] = Sha256::digest([hash.as_bytes(), b"\0", &password].concat()).into();
         if self.known().contains(&key) {
             return true;
         }
+        let queue = self.queues[self.hasher.hash_one(namespace) as usize % QUEUES].clone();
+        let Ok(place) = queue.acquire_owned().await else { return false };
         let Ok(turn) = self.checks.clone().acquire_owned().await else { return false };
         let check = tokio::task::spawn_blocking(move || {
             let fits = password_fits(&hash, &password);
-            drop(turn);
+            drop((turn, place));
             fits
         });
         let is_right = check.await.unwrap_or_default();
@@ -80,11 +93,16 @@ pub(super) struct AuthHeaders {
     for_pod: Vec<(HeaderName, Option<HeaderValue>)>,
     /// For the client.
     cookies: Vec<HeaderValue>,
+    /// An authentication service let the request in, so the pod may trust headers.
+    is_vouched_for: bool,
 }
 
 impl AuthHeaders {
     /// Tells the pod.
     pub(super) fn tell_pod(&self, headers: &mut HeaderMap) {
+        if self.is_vouched_for {
+            headers::drop_ambiguous(headers);
+        }
         for (name, value) in &self.for_pod {
             headers.remove(name);
             if let Some(value) = value {
@@ -118,7 +136,7 @@ impl Authentication<'_> {
             auth_headers.for_pod.push((AUTHORIZATION, None));
         }
         let Some(url) = route.options.external_auth.url(self.requested()) else { return Ok(auth_headers) };
-        let answer = Box::pin(self.ask(&url, &route.options)).await?;
+        let answer = Box::pin(self.ask(&url, route)).await?;
         self.decide(&answer, &route.options, auth_headers)
     }
 
@@ -130,16 +148,20 @@ impl Authentication<'_> {
         }
         let (name, password) = credentials(&self.parts.headers).ok_or_else(wanted)?;
         let hash = table.password(route, &name).ok_or_else(wanted)?;
-        match timeout(PATIENCE, self.shared.logins.is_right(hash, password)).await {
+        match timeout(PATIENCE, self.shared.logins.is_right(&route.owner.name.namespace, hash, password)).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(wanted()),
             Err(_) => Err(Refusal::TooManyLogins),
         }
     }
 
-    async fn ask(&self, url: &str, options: &Options) -> Result<Response<Incoming>, Refusal> {
+    async fn ask(&self, url: &str, route: &Route) -> Result<Response<Incoming>, Refusal> {
+        if self.shared.table.load().refuses_auth_url(route) {
+            return Err(Refusal::Closed);
+        }
+        let options = &route.options;
         let url: Uri = url.parse().map_err(|_| Refusal::AuthFailed)?;
-        let asking = self.send(&url, self.auth_request(&url, options)?, options.connect_timeout);
+        let asking = self.send(&url, self.auth_request(&url, options)?, route);
         timeout(options.read_timeout, asking).await.unwrap_or(Err(Refusal::AuthFailed))
     }
 
@@ -149,6 +171,7 @@ impl Authentication<'_> {
         let mut headers = self.parts.headers.clone();
         let authority = url.authority().ok_or(Refusal::AuthFailed)?;
         headers::onward(&mut headers, self.client, authority, false);
+        headers::drop_ambiguous(&mut headers);
         headers.remove(CONTENT_LENGTH);
         OF_PODS.iter().for_each(|name| drop(headers.remove(*name)));
         let rest = requested.uri.path_and_query().map_or("/", PathAndQuery::as_str);
@@ -171,13 +194,13 @@ impl Authentication<'_> {
         Ok(request)
     }
 
-    async fn send(&self, url: &Uri, request: Request<Upload>, limit: Duration) -> Result<Response<Incoming>, Refusal> {
+    async fn send(&self, url: &Uri, request: Request<Upload>, route: &Route) -> Result<Response<Incoming>, Refusal> {
         let is_secure = url.scheme_str() == Some("https");
         let (protocol, usual) = if is_secure { (Protocol::Https, 443) } else { (Protocol::Http, 80) };
         let host = url.host().unwrap_or_default();
-        let addresses = self.shared.resolver.resolve(host, url.port_u16().unwrap_or(usual)).await;
+        let addresses = self.shared.addresses(host, url.port_u16().unwrap_or(usual), route).await;
         for address in addresses.into_iter().take(TRIES) {
-            match self.shared.connector.connect(address, protocol, Some(host), limit).await {
+            match self.shared.connector.connect(address, protocol, Some(host), route.options.connect_timeout).await {
                 Ok(mut sender) => return sender.send(request).await.map_err(|_| Refusal::AuthFailed),
                 Err(error) => tracing::debug!(%address, %error, "who lets people in cannot be reached"),
             }
@@ -196,6 +219,7 @@ impl Authentication<'_> {
             status if status.is_success() => {
                 let told = auth.response_headers.iter().map(|name| (name.clone(), answer.headers().get(name).cloned()));
                 auth_headers.for_pod.extend(told);
+                auth_headers.is_vouched_for = true;
                 auth_headers.cookies.extend(answer.headers().get_all(SET_COOKIE).iter().cloned());
                 Ok(auth_headers)
             }
@@ -243,7 +267,7 @@ mod tests {
     async fn a_right_password_is_remembered_for_its_hash() {
         let logins = Logins::default();
         let hash = "{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=";
-        let check = async |hash: &str, password: &str| logins.is_right(hash.to_owned(), password.into()).await;
+        let check = async |hash: &str, password: &str| logins.is_right("shop", hash.to_owned(), password.into()).await;
         assert!(check(hash, "secret").await && check(hash, "secret").await);
         assert!(!check(hash, "other").await && !check("{SHA}other", "secret").await);
         assert_eq!(logins.known().len(), 1);

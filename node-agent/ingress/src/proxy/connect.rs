@@ -11,6 +11,7 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use nix::sys::socket::{setsockopt, sockopt};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,8 +24,9 @@ use xebec_proto::verifier::{Anybody, judged};
 use super::upload::Upload;
 use crate::table::Protocol;
 
-/// A pod that is gone does not say so to a connection that many requests share.
-const PING: Duration = Duration::from_secs(10);
+/// Seconds of silence until TCP asks whether the pod is still there, and between its questions. HTTP/2 pings cannot do that: gRPC servers
+/// close a connection that is pinged more often than once in five minutes.
+const KEEPALIVE_SECONDS: u32 = 10;
 
 /// Sends requests over one connection.
 pub(super) enum Sender {
@@ -93,6 +95,11 @@ impl Connector {
         let name = name.unwrap_or_else(|| ServerName::from(address.ip()));
         let tcp = TcpStream::connect(address).await.map_err(ConnectError::Network)?;
         super::listener::prepare(&tcp);
+        if matches!(protocol, Protocol::H2c | Protocol::H2)
+            && let Err(error) = keep_alive(&tcp)
+        {
+            tracing::debug!(%error, "cannot enable TCP keepalive");
+        }
         let established = match protocol {
             Protocol::Http => speak_http1(tcp).await,
             Protocol::H2c => speak_http2(tcp).await,
@@ -101,6 +108,13 @@ impl Connector {
         };
         established.map_err(ConnectError::Http)
     }
+}
+
+/// The connection ends when probes go unanswered for the user timeout that `prepare` sets.
+fn keep_alive(tcp: &TcpStream) -> nix::Result<()> {
+    setsockopt(tcp, sockopt::TcpKeepIdle, &KEEPALIVE_SECONDS)?;
+    setsockopt(tcp, sockopt::TcpKeepInterval, &KEEPALIVE_SECONDS)?;
+    setsockopt(tcp, sockopt::KeepAlive, &true)
 }
 
 async fn secure(
@@ -123,7 +137,7 @@ async fn speak_http1(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'stati
 
 async fn speak_http2(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Sender> {
     let mut builder = http2::Builder::new(TokioExecutor::new());
-    builder.timer(TokioTimer::new()).keep_alive_interval(PING).keep_alive_timeout(PING).adaptive_window(true);
+    builder.timer(TokioTimer::new()).adaptive_window(true);
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     tokio::spawn(async move {
         if let Err(error) = connection.await {
@@ -140,4 +154,37 @@ pub(super) fn tls(speaks: &[u8]) -> Result<TlsConnector, rustls::Error> {
     let mut config = builder.with_no_client_auth();
     config.alpn_protocols = vec![speaks.to_vec()];
     Ok(TlsConnector::from(Arc::new(config)))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+
+    use super::*;
+
+    const PING: u8 = 6;
+    const HEADERS: u8 = 1;
+    const EMPTY_SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+
+    /// Reads what the proxy sends, and notes the type of each frame.
+    async fn read_frames(mut pod: DuplexStream, types: &mut Vec<u8>) -> io::Result<()> {
+        pod.write_all(&EMPTY_SETTINGS).await?;
+        let (mut preface, mut head) = ([0; 24], [0; 9]);
+        pod.read_exact(&mut preface).await?;
+        loop {
+            pod.read_exact(&mut head).await?;
+            pod.read_exact(&mut vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))]).await?;
+            types.push(head[3]);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_quiet_grpc_call_is_not_pinged() {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let mut sender = speak_http2(near).await.unwrap();
+        let _call = sender.send(Request::post("http://a.example/Till/Watch").body(Upload::empty()).unwrap());
+        let mut types = Vec::new();
+        let ended = tokio::time::timeout(Duration::from_secs(290), read_frames(far, &mut types)).await;
+        assert!(ended.is_err() && types.contains(&HEADERS) && !types.contains(&PING), "{ended:?} {types:?}");
+    }
 }

@@ -11,7 +11,6 @@ use http::StatusCode;
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, send};
 use tokio::net::UdpSocket;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -19,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::Shared;
 use super::flows::{DatagramCounts, Flows};
 use super::refusal::Refusal;
+use super::shares::Permit;
 use crate::table::{ConnectionRoute, EntryPoint, Stream};
 
 /// UDP has none that are larger.
@@ -84,7 +84,7 @@ struct PodFlow {
     address: SocketAddr,
     passed: Arc<DatagramCounts>,
     answers: AbortOnDropHandle<()>,
-    _permit: OwnedSemaphorePermit,
+    _permit: Permit,
 }
 
 impl PodFlow {
@@ -129,7 +129,7 @@ impl DatagramRouter {
         let backend = stream.backend.as_ref().ok_or(Refusal::NoBackend(StatusCode::INTERNAL_SERVER_ERROR))?;
         let start = (rand::random::<u32>() as usize).checked_rem(backend.endpoints.len());
         let address = backend.endpoints[start.ok_or(Refusal::NoEndpoints)?];
-        let permit = self.permit().ok_or(Refusal::Unreachable)?;
+        let permit = self.permit(&stream.route.owner.name.namespace).ok_or(Refusal::Unreachable)?;
         let pod = connect(address).map_err(|error| {
             tracing::debug!(pod = %address, %error, "no way to a pod");
             Refusal::Unreachable
@@ -139,10 +139,10 @@ impl DatagramRouter {
         Ok(PodFlow { pod, address, passed, answers: AbortOnDropHandle::new(answers), _permit: permit })
     }
 
-    /// One of those that all entry points share. If there is none, a flow of this entry point gives up its own.
-    fn permit(&mut self) -> Option<OwnedSemaphorePermit> {
+    /// One of those that all entry points share. If the namespace has its share, a flow of this entry point gives up its own.
+    fn permit(&mut self, namespace: &str) -> Option<Permit> {
         loop {
-            if let Ok(permit) = self.shared.flows.clone().try_acquire_owned() {
+            if let Some(permit) = self.shared.flows.take(namespace) {
                 return Some(permit);
             }
             if !self.flows.end_one() {

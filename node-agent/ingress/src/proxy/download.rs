@@ -9,6 +9,7 @@ use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 use tokio::time::{Sleep, sleep};
 
+use super::admission::Admitted;
 use super::connections::Busy;
 use super::peers::Work;
 
@@ -25,7 +26,7 @@ pub(super) enum DownloadError {
 pub(super) struct Download {
     content: Content,
     /// What is in use until the client has all of it.
-    _in_use: Option<(Busy, Work)>,
+    _in_use: Option<(Busy, Work, Admitted)>,
 }
 
 enum Content {
@@ -39,7 +40,7 @@ impl Download {
     }
 
     /// A pod may be silent for as long as `patience`. What the client is slow to take does not count.
-    pub(super) fn pod(body: Incoming, patience: Duration, in_use: (Busy, Work)) -> Download {
+    pub(super) fn pod(body: Incoming, patience: Duration, in_use: (Busy, Work, Admitted)) -> Download {
         Download { content: Content::Pod { body, patience, silence: None }, _in_use: Some(in_use) }
     }
 }

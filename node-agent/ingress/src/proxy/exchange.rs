@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use xebec_api::gateway::RouteKind;
 
 use super::access::AccessLogEntry;
+use super::admission::Admitted;
 use super::auth::Authentication;
 use super::client::Client;
 use super::connections::Busy;
@@ -112,6 +113,8 @@ impl Exchange {
         }
         let ResolvedRoute { route, filters, backend, mirrors, .. } = &onward.found;
         let backend = backend.as_ref().ok_or_else(|| onward.no_backend())?;
+        let is_multiplexed = is_http2(backend.protocol) && parts.version == Version::HTTP_2 && self.busy.has_company();
+        let admitted = self.shared.admission.admit(route, self.client.address, is_multiplexed)?;
         body.limit(route.options.largest_body);
         for mirror in mirrors {
             let copy = onward.request(self.client, parts.clone(), body.copy(), mirror.protocol)?;
@@ -122,7 +125,7 @@ impl Exchange {
         let authentication =
             Authentication { shared: &self.shared, client: self.client, asked: &onward.asked, parts: &parts };
         let auth_headers = authentication.admit(route).await?;
-        let backend = self.shared.resolve(backend).await;
+        let backend = self.shared.resolve(backend, route).await;
         let affinity = &route.options.affinity;
         let preferred = affinity.find(&parts, &backend.endpoints);
         let mut request = onward.request(self.client, parts, body, backend.protocol)?;
@@ -139,7 +142,7 @@ impl Exchange {
         }
         auth_headers.tell_client(answer.headers_mut());
         if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
-            return self.change(answer, work, upgrade, &onward.found);
+            return self.change(answer, (work, admitted), upgrade, &onward.found);
         }
         let length = answer.body().size_hint().exact();
         headers::back(answer.headers_mut(), length);
@@ -147,14 +150,14 @@ impl Exchange {
             change_headers(answer.headers_mut(), &filters.response);
         }
         *answer.version_mut() = Version::HTTP_11;
-        Ok(answer.map(|body| Download::pod(body, route.options.read_timeout, (self.busy, work))))
+        Ok(answer.map(|body| Download::pod(body, route.options.read_timeout, (self.busy, work, admitted))))
     }
 
     /// The pod agrees to another protocol: from here on its connection and the client's are one.
     fn change(
         self,
         mut answer: Response<Incoming>,
-        work: Work,
+        in_use: (Work, Admitted),
         wanted: Option<(HeaderValue, OnUpgrade)>,
         found: &ResolvedRoute,
     ) -> Result<Response<Download>, Refusal> {
@@ -167,8 +170,8 @@ impl Exchange {
         headers::set_upgrade(&mut parts.headers, protocol);
         let (tasks, read_timeout) = (self.shared.tasks.clone(), found.route.options.read_timeout);
         tasks.spawn(async move {
-            tunnel::join(client, pod, read_timeout).await;
-            drop((self.busy, work));
+            self.busy.aborted().run_until_cancelled(tunnel::join(client, pod, read_timeout)).await;
+            drop((self.busy, in_use));
         });
         Ok(Response::from_parts(parts, Download::text(String::new())))
     }
@@ -200,6 +203,7 @@ impl RoutedRequest {
         headers::onward(&mut parts.headers, client, &self.asked.authority, is_http2);
         let mut authority = Cow::Borrowed(&self.asked.authority);
         if let Some(filters) = &self.found.filters {
+            headers::drop_lookalikes(&mut parts.headers, &filters.request);
             change_headers(&mut parts.headers, &filters.request);
             if let Some(host) = &filters.host {
                 authority = Cow::Owned(host.parse().map_err(|_| self.no_backend())?);

@@ -8,6 +8,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use xebec_proto::headers::{drop_of_one_connection, words};
 
 use super::client::{Client, FORWARDED_FOR, FORWARDED_HOST, FORWARDED_PORT, FORWARDED_PROTO};
+use crate::table::HeaderChange;
 
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
@@ -18,10 +19,7 @@ pub(super) fn onward(headers: &mut HeaderMap, client: Client, authority: &Author
     let is_forwarded = |name: &HeaderName| client.is_forwarded && name.as_str().starts_with("x-forwarded-");
     // This proxy answers an expectation as it takes the body, and tells the host anew.
     let stays_behind = |name: &HeaderName| name == EXPECT || name == HOST || (is_claim(name) && !is_forwarded(name));
-    let names: Vec<HeaderName> = headers.keys().filter(|name| stays_behind(name)).cloned().collect();
-    for name in names {
-        headers.remove(name);
-    }
+    remove_where(headers, stays_behind);
     join_cookies(headers);
     // gRPC wants to hear it.
     if takes_trailers {
@@ -93,10 +91,37 @@ pub(super) fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
 /// Whether only a proxy has this to say. Many servers take `X_Forwarded_For` for the same header; and what `Proxy` says, some take for a
 /// setting of theirs.
 fn is_claim(name: &HeaderName) -> bool {
-    let name = name.as_str().bytes().map(|letter| if letter == b'_' { b'-' } else { letter });
+    let name = as_cgi_reads(name);
     let begins = |with: &str| name.clone().take(with.len()).eq(with.bytes());
     begins("x-forwarded-")
         || ["forwarded", "proxy", "x-real-ip", "x-scheme"].iter().any(|one| name.clone().eq(one.bytes()))
+}
+
+/// CGI, WSGI and PHP map `-`, `_` and `.` to one character, so they cannot tell such names apart.
+fn as_cgi_reads(name: &HeaderName) -> impl Iterator<Item = u8> + Clone {
+    name.as_str().bytes().map(|letter| if letter.is_ascii_alphanumeric() { letter } else { b'-' })
+}
+
+/// Drops headers whose names have other characters than letters, digits and hyphens, as nginx does by default. Behind a login, a pod
+/// might take one for a header that states the client's identity.
+pub(super) fn drop_ambiguous(headers: &mut HeaderMap) {
+    remove_where(headers, |name| as_cgi_reads(name).ne(name.as_str().bytes()));
+}
+
+/// Drops other spellings of the headers that a filter sets or removes.
+pub(super) fn drop_lookalikes(headers: &mut HeaderMap, changes: &[HeaderChange]) {
+    for change in changes {
+        if let HeaderChange::Set(changed, _) | HeaderChange::Remove(changed) = change {
+            remove_where(headers, |name| name != changed && as_cgi_reads(name).eq(as_cgi_reads(changed)));
+        }
+    }
+}
+
+fn remove_where(headers: &mut HeaderMap, is_meant: impl Fn(&HeaderName) -> bool) {
+    let names: Vec<HeaderName> = headers.keys().filter(|name| is_meant(name)).cloned().collect();
+    for name in names {
+        headers.remove(name);
+    }
 }
 
 /// HTTP/2 may send each cookie in a header of its own; HTTP/1.1 has one for all.
@@ -197,5 +222,12 @@ mod tests {
         assert_eq!(wanted(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]), websocket);
         assert_eq!(wanted(&[("upgrade", "websocket")]), None);
         assert_eq!(wanted(&[("connection", "Upgrade, HTTP2-Settings"), ("upgrade", "h2c")]), None);
+    }
+
+    #[test]
+    fn a_header_that_a_filter_removes_cannot_be_sent_in_another_spelling() {
+        let mut sent = headers(&[("x_user", "root"), ("x.user", "root"), ("api_key", "kept")]);
+        drop_lookalikes(&mut sent, &[HeaderChange::Remove(HeaderName::from_static("x-user"))]);
+        assert_eq!(sent, headers(&[("api_key", "kept")]));
     }
 }

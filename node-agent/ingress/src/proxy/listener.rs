@@ -74,14 +74,17 @@ pub(super) async fn run(shared: Arc<Shared>, listener: Listener) {
                 continue;
             }
         };
-        let Some(slot) = shared.connections.enter() else {
+        let Some(slot) = shared.connections.enter(from.ip()) else {
             tracing::debug!(%from, "all connections are busy: closed");
             continue;
         };
         let client = Client::new(from.ip().to_canonical(), entry_point);
+        let aborted = slot.aborted().clone();
         let connection = Connection { shared: shared.clone(), slot, client, closing: closing.clone() };
         let tls = tls.clone();
-        shared.workers.serve(&shared.tasks, tcp, move |tcp| connection.serve(tcp, tls));
+        shared.workers.serve(&shared.tasks, tcp, move |tcp| async move {
+            aborted.run_until_cancelled(connection.serve(tcp, tls)).await;
+        });
     }
 }
 

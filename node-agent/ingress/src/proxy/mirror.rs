@@ -10,14 +10,14 @@ use super::Shared;
 use super::forward::{Forwarder, Outgoing};
 use crate::table::{Backend, Route};
 
-/// Copies on their way. While there are so many, no more are made.
+/// Copies on their way. A namespace that has its share of them gets no more.
 pub(super) const MOST: usize = 256;
 /// From the copy's head to the end of its answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Sends a copy, which the rule of this route asks for.
 pub(super) fn send(shared: &Arc<Shared>, request: Outgoing, backend: Arc<Backend>, route: Arc<Route>) {
-    let Ok(place) = shared.mirrors.clone().try_acquire_owned() else {
+    let Some(place) = shared.mirrors.take(&route.owner.name.namespace) else {
         tracing::debug!(owner = %route.owner, "too many copies are on their way: none is sent");
         return;
     };

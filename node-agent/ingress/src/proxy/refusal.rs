@@ -23,6 +23,10 @@ pub(super) enum Refusal {
     /// With what the client is asked for.
     #[error("only who has logged in is let in")]
     Unauthorized(Option<HeaderValue>),
+    #[error("this client or namespace has too many requests in progress")]
+    Overloaded,
+    #[error("this client exceeds the rate limit of the Ingress")]
+    RateLimited,
     #[error("too many log in at once")]
     TooManyLogins,
     #[error("the Ingress' authentication service does not let this request in")]
@@ -54,7 +58,11 @@ impl Refusal {
             Refusal::AuthFailed => StatusCode::INTERNAL_SERVER_ERROR,
             Refusal::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Refusal::ClientSilent => StatusCode::REQUEST_TIMEOUT,
-            Refusal::Closed | Refusal::TooManyLogins | Refusal::NoEndpoints => StatusCode::SERVICE_UNAVAILABLE,
+            Refusal::Closed
+            | Refusal::TooManyLogins
+            | Refusal::Overloaded
+            | Refusal::RateLimited
+            | Refusal::NoEndpoints => StatusCode::SERVICE_UNAVAILABLE,
             Refusal::Unreachable | Refusal::Lost => StatusCode::BAD_GATEWAY,
             Refusal::Late => StatusCode::GATEWAY_TIMEOUT,
         }

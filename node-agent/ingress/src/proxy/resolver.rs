@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout};
+use xebec_api::addresses::may_be_dialled;
 
 /// How long an answer is not asked for again.
 const FRESH: Duration = Duration::from_secs(5);
@@ -38,7 +39,7 @@ impl Resolver {
                 // By a name for its own address, the proxy would ask itself without end.
                 let is_name = host.parse::<IpAddr>().is_err();
                 let is_own = |address: IpAddr| is_name && address.to_canonical().is_loopback();
-                let meant = found.filter(|address| may_be_asked(address.ip()) && !is_own(address.ip()));
+                let meant = found.filter(|address| may_be_dialled(address.ip()) && !is_own(address.ip()));
                 let addresses: Vec<SocketAddr> = meant.collect();
                 self.keep(key, addresses.clone());
                 return addresses;
@@ -79,14 +80,6 @@ impl Resolver {
     }
 }
 
-/// Whether an Ingress may lead there. By link-local addresses, a machine tells its own programs about itself, keys included.
-fn may_be_asked(address: IpAddr) -> bool {
-    match address.to_canonical() {
-        IpAddr::V4(address) => !address.is_link_local() && !address.is_unspecified() && !address.is_multicast(),
-        IpAddr::V6(address) => !address.is_unicast_link_local() && !address.is_unspecified() && !address.is_multicast(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,7 +110,7 @@ mod tests {
 
     #[test]
     fn what_is_of_the_machine_alone_is_not_asked() {
-        let may = |address: &str| may_be_asked(address.parse().unwrap());
+        let may = |address: &str| may_be_dialled(address.parse().unwrap());
         assert_eq!(["10.0.0.1", "192.0.2.1", "fd00::1"].map(may), [true; 3]);
         assert_eq!(["169.254.0.1", "0.0.0.0", "224.0.0.1", "fe80::1", "::ffff:169.254.0.1"].map(may), [false; 5]);
     }

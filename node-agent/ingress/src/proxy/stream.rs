@@ -46,7 +46,11 @@ impl OverTcp for TlsStream<TcpStream> {
 /// Leads a client to a pod until both have ended. The pod gets first what was `heard` of the client already.
 pub(super) async fn lead(shared: &Shared, stream: &Stream, from: IpAddr, mut client: impl OverTcp, heard: &[u8]) {
     let begun = Instant::now();
-    let found = find(shared, stream).await;
+    let admitted = shared.admission.admit(&stream.route, from, false);
+    let found = match &admitted {
+        Ok(_) => find(shared, stream).await,
+        Err(refusal) => Err(refusal.clone()),
+    };
     let status = found.as_ref().map_or_else(Refusal::status, |_| StatusCode::OK);
     let owner = &stream.route.owner;
     shared.metrics.count(Some(owner), status, begun.elapsed());

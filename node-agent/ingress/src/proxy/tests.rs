@@ -2,11 +2,11 @@ mod annotations;
 mod ending;
 mod gateways;
 mod grpc;
+mod limits;
 mod streams;
 mod trusted;
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, HOST, UPGRADE};
@@ -84,12 +84,16 @@ impl Pod {
         }
         let (parts, body) = request.into_parts();
         let header = |name: &str| parts.headers.get(name).map(|value| value.to_str().unwrap().to_owned());
-        let told = json!({
+        let mut told = json!({
             "pod": self.address.port(), "connection": from.port(), "version": format!("{:?}", parts.version),
             "line": format!("{} {}", parts.method, parts.uri.path_and_query().unwrap()),
             "host": header("host"), "from": header("x-forwarded-for"), "scheme": header("x-forwarded-proto"), "note": header("x-note"),
             "body": String::from_utf8(body.collect().await.unwrap().to_bytes().to_vec()).unwrap(),
         });
+        // As CGI does.
+        if let Some(note) = header("x_note") {
+            told["note"] = json!(note);
+        }
         Ok(Response::new(told.to_string().into()))
     }
 }

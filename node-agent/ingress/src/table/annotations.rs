@@ -7,8 +7,11 @@ mod affinity;
 mod canary;
 mod cors;
 mod external_auth;
+mod guards;
 mod login;
+mod rate_limits;
 mod redirects;
+mod snippet;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,7 +29,10 @@ pub use affinity::Affinity;
 use canary::CanaryOptions;
 use cors::CorsOptions;
 pub use external_auth::ExternalAuth;
+use guards::Scope;
 pub use login::Login;
+pub(crate) use rate_limits::Rate;
+use rate_limits::RateLimits;
 pub use redirects::Redirects;
 
 pub(super) const FAMILY: &str = "nginx.ingress.kubernetes.io/";
@@ -41,24 +47,6 @@ const OF_BUFFERS: [&str; 8] = [
     "proxy-max-temp-file-size",
     "proxy-request-buffering",
 ];
-/// They keep people out.
-const PROTECTING: [&str; 11] = [
-    "allowlist-source-range",
-    "auth-secret",
-    "auth-secret-type",
-    "auth-tls-secret",
-    "auth-tls-verify-client",
-    "auth-type",
-    "auth-url",
-    "denylist-source-range",
-    "enable-global-auth",
-    "enable-modsecurity",
-    "whitelist-source-range",
-];
-
-/// What a piece of nginx's configuration has in it that keeps people out.
-const REFUSING: [&str; 7] =
-    ["access_by_lua", "auth_basic", "auth_jwt", "auth_request", "deny", "return 401", "return 403"];
 
 /// What an Ingress' annotations ask for. Times are those of ingress-nginx where they say nothing.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,6 +67,8 @@ pub struct Options {
     pub sources: Option<Vec<IpNetwork>>,
     /// Nobody may ask: the Ingress wants a protection that is not there.
     pub is_closed: bool,
+    /// That protection is for whole hosts, so the other Ingresses of its hosts are closed too.
+    pub(super) closes_hosts: bool,
     /// Who is let in by a password.
     pub login: Login,
     /// Who is let in by another service.
@@ -87,6 +77,7 @@ pub struct Options {
     pub redirects: Redirects,
     /// Who stays with a pod.
     pub affinity: Affinity,
+    pub(crate) rate_limits: RateLimits,
     pub(super) protocol: Option<Protocol>,
     pub(super) rewrite: Option<Rewrite>,
     pub(super) use_regex: bool,
@@ -111,6 +102,8 @@ impl Default for Options {
             read_timeout: Duration::from_secs(60),
             sources: None,
             is_closed: false,
+            closes_hosts: false,
+            rate_limits: RateLimits::default(),
             protocol: None,
             rewrite: None,
             use_regex: false,
@@ -134,6 +127,30 @@ impl Options {
         self.sources.as_ref().is_none_or(|sources| sources.iter().any(|range| range.contains(client)))
     }
 
+    /// Whether some clients are kept out.
+    pub(super) fn is_guarded(&self) -> bool {
+        self.is_closed || self.sources.is_some() || self.login.is_wanted || self.external_auth.is_wanted()
+    }
+
+    /// Whether these keep out somebody whom `other` lets in.
+    pub(super) fn has_guard_beyond(&self, other: &Options) -> bool {
+        !other.is_closed
+            && (self.is_closed
+                || (self.sources.is_some() && other.sources.is_none())
+                || (self.login.is_wanted && !other.login.is_wanted)
+                || (self.external_auth.is_wanted() && !other.external_auth.is_wanted()))
+    }
+
+    /// The same, but nobody is let in.
+    pub(super) fn closed(&self) -> Arc<Options> {
+        Arc::new(Options { is_closed: true, ..self.clone() })
+    }
+
+    /// Whether a rule with this path makes all paths of its host regular expressions.
+    pub(super) fn uses_regex_for(&self, path: &str) -> bool {
+        self.use_regex || self.rewrite.as_ref().is_some_and(|rewrite| !rewrite.is_idle(path))
+    }
+
     /// What is changed on the way.
     pub(super) fn filters(&self) -> Option<Arc<Filters>> {
         let filters = Filters { cors: self.cors.policy(), host: self.upstream_host.clone(), ..Filters::default() };
@@ -144,23 +161,48 @@ impl Options {
 /// What the annotations ask for, and what is wrong with them: a word and a sentence for each.
 pub(super) fn read(annotations: &StringMap) -> (Options, Vec<(&'static str, String)>) {
     let (mut options, mut problems) = (Options::default(), Vec::new());
+    let mut may_use_regex = false;
     for (key, value) in annotations.iter() {
-        let Some(name) = key.strip_prefix(FAMILY) else { continue };
-        let Err(wrong) = set(&mut options, name, value.trim()) else { continue };
-        let refuses = || REFUSING.iter().any(|word| value.contains(word));
-        let closes = PROTECTING.contains(&name) || (name.ends_with("-snippet") && refuses());
-        options.is_closed |= closes;
-        let effect = match name {
-            _ if closes => "its Ingress is closed, since it would let in too many without it",
-            "cors-allow-origin" => "what is no site is left out",
-            _ => "it is ignored",
+        let value = value.trim();
+        let (wrong, closes) = match key.strip_prefix(FAMILY) {
+            Some(name) => {
+                let Err(wrong) = set(&mut options, name, value) else { continue };
+                may_use_regex |= name == "use-regex" || name == "rewrite-target";
+                (wrong, guards::of_nginx(name, value))
+            }
+            None if has_nginx_twin(annotations, key) => continue,
+            None => {
+                let Some(scope) = guards::of_other_controller(key, value) else { continue };
+                (ValueError::Unknown, Some(scope))
+            }
         };
-        problems.push(match wrong {
-            ValueError::Unknown => ("UnknownAnnotation", format!("{key} is not understood: {effect}")),
-            ValueError::Value(expected) => ("BadAnnotation", format!("{key} must be {expected}: {effect}")),
-        });
+        options.is_closed |= closes.is_some();
+        options.closes_hosts |= closes == Some(Scope::Hosts);
+        problems.push(problem(key, value, &wrong, closes));
     }
+    // Taken literally, a guarded pattern would match nothing, and its requests would go to another rule.
+    options.use_regex |= may_use_regex && options.is_guarded();
     (options, problems)
+}
+
+/// Charts often repeat an annotation with the prefixes of several controllers.
+fn has_nginx_twin(annotations: &StringMap, key: &str) -> bool {
+    key.split_once('/').is_some_and(|(_, name)| annotations.get(&format!("{FAMILY}{name}")) == annotations.get(key))
+}
+
+fn problem(key: &str, value: &str, wrong: &ValueError, closes: Option<Scope>) -> (&'static str, String) {
+    let effect = match closes {
+        Some(Scope::Ingress) => "its Ingress is closed, since it would let in too many without it",
+        Some(Scope::Hosts) => "the hosts of its Ingress are closed, since they would let in too many without it",
+        None if key.ends_with("/cors-allow-origin") => "what is no site is left out",
+        None => "it is ignored",
+    };
+    let directive = key.contains("snippet").then(|| snippet::first_unknown(value)).flatten();
+    let detail = directive.map(|name| format!(" (it has {name:.64})")).unwrap_or_default();
+    match wrong {
+        ValueError::Unknown => ("UnknownAnnotation", format!("{key} is not understood{detail}: {effect}")),
+        ValueError::Value(expected) => ("BadAnnotation", format!("{key} must be {expected}: {effect}")),
+    }
 }
 
 fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError> {
@@ -188,6 +230,7 @@ fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError>
         name if OF_BUFFERS.contains(&name) => {}
         "auth-type" | "auth-secret" | "auth-secret-type" | "auth-realm" => options.login.set(name, value)?,
         name if name.starts_with("auth-") => options.external_auth.set(name, value)?,
+        name if name.starts_with("limit-") => options.rate_limits.set(name, value)?,
         name if name.starts_with("canary") => options.canary.set(name, value)?,
         name if name.starts_with("affinity") || name.starts_with("session-cookie") => {
             options.affinity.set(name, value)?
@@ -280,12 +323,54 @@ mod tests {
             ("auth-tls-secret", "shop/clients"),
             ("enable-modsecurity", "true"),
             ("whitelist-source-range", "office"),
+            ("whitelist-source-range", ""),
+            ("whitelist-source-ranges", "10.0.0.0/8"),
+            ("denylist-source-range", "10.0.0.0/8"),
+            ("auth-response-headers", "X User"),
+            ("auth-proxy-set-headers", "shop/headers"),
+            ("auth-tls-match-cn", "CN=jane"),
+            ("enable-owasp-core-rules", "true"),
+            ("modsecurity-snippet", "SecRuleEngine On"),
+            ("proxy-ssl-verify", "on"),
+            ("limit-rps", "ten"),
+            ("global-rate-limit", "100"),
+            ("force-ssl-redirect", "yes"),
+            ("permanent-redirect", "https://b.example/$1"),
+            ("rewrite-target", "/public?page=$1"),
+            ("server-snippet", "location /private { internal; }"),
+            ("configuration-snippet", "if ($uri ~ ^/private) { return  403; }"),
             ("server-snippet", "location /metrics { deny all; }"),
             ("configuration-snippet", "if ($http_x_key != 'k') { return 403; }"),
         ] {
             let (options, problems) = options(&[(name, value)]);
             assert!(options.is_closed && problems.len() == 1, "{name}");
         }
-        assert!(!options(&[("configuration-snippet", "more_set_headers x;")]).0.is_closed);
+        for (name, value) in [
+            ("configuration-snippet", "add_header X-Frame-Options deny;"),
+            ("enable-owasp-core-rules", "false"),
+            ("proxy-ssl-verify", "off"),
+            ("cors-allow-credentials", "maybe"),
+            ("auth-signin", "/login"),
+        ] {
+            assert!(!options(&[(name, value)]).0.is_closed, "{name}");
+        }
+    }
+
+    #[test]
+    fn guards_of_other_controllers_close_the_ingress() {
+        for (key, value, expected) in [
+            ("traefik.ingress.kubernetes.io/router.middlewares", "shop-login@kubernetescrd", true),
+            ("ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8", true),
+            ("haproxy.org/allow-list", "10.0.0.0/8", true),
+            ("nginx.org/location-snippets", "deny all;", true),
+            ("konghq.com/plugins", "key-auth", true),
+            ("alb.ingress.kubernetes.io/auth-type", "oidc", true),
+            ("alb.ingress.kubernetes.io/auth-type", "none", false),
+            ("traefik.ingress.kubernetes.io/router.entrypoints", "websecure", false),
+            ("example.org/author", "jane", false),
+        ] {
+            let (options, problems) = read(&StringMap::from([(key.to_owned(), value.to_owned())]));
+            assert_eq!((options.is_closed, problems.len()), (expected, usize::from(expected)), "{key}");
+        }
     }
 }

@@ -11,10 +11,14 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use xebec_api::Meta;
 use xebec_api::endpoint_slice::{EndpointFacts, SliceFacts};
 use xebec_api::gateway::{RouteKind, Transport};
+use xebec_api::hosts::Namespaces;
 
+use super::destinations::ALLOW_FROM;
 use super::world::Name;
 
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+/// The label of EndpointSlices that list the pods which a Service selects.
+const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io");
 /// The port's `appProtocol` for HTTP/2 without TLS.
 const H2C: &str = "kubernetes.io/h2c";
 
@@ -53,7 +57,7 @@ impl Backend {
 /// A port of a Service, as a rule names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ServicePortRef {
-    service: Name,
+    pub(super) service: Name,
     port: PortRef,
     transport: Transport,
     /// Said by the rule. Absent: the Service's port says it.
@@ -110,7 +114,11 @@ impl ServicePortRef {
 pub(super) struct Service {
     ports: Vec<Port>,
     /// The host that it leads to, if that is out of the cluster.
-    outside: Option<String>,
+    pub(super) outside: Option<String>,
+    /// Its cluster addresses.
+    pub(super) addresses: Vec<IpAddr>,
+    /// Other namespaces whose Ingresses may lead to it.
+    pub(super) allows: Namespaces,
 }
 
 struct Port {
@@ -123,7 +131,7 @@ struct Port {
 }
 
 impl Service {
-    pub(super) fn new(spec: &ServiceSpec) -> Service {
+    pub(super) fn new(meta: &Meta, spec: &ServiceSpec) -> Service {
         let port = |port: &ServicePort| {
             let target = match &port.target_port {
                 Some(IntOrString::Int(target)) if *target > 0 => *target,
@@ -138,7 +146,10 @@ impl Service {
             })
         };
         let is_outside = spec.type_.as_deref() == Some("ExternalName");
+        let addresses = spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip);
         Service {
+            addresses: addresses.filter_map(|address| address.parse().ok()).collect(),
+            allows: Namespaces::from_annotation(&meta.annotations, ALLOW_FROM),
             ports: spec.ports.iter().flatten().filter_map(port).collect(),
             outside: is_outside.then(|| spec.external_name.clone().unwrap_or_default()),
         }
@@ -153,6 +164,8 @@ pub(super) struct Slice {
     ready: Vec<IpAddr>,
     /// Of those that are ending, and answer until then.
     leaving: Vec<IpAddr>,
+    /// Its addresses are somebody's word, not those of selected pods.
+    is_hand_written: bool,
 }
 
 impl Slice {
@@ -172,6 +185,7 @@ impl Slice {
             ports: slice.ports.iter().filter_map(port).collect(),
             ready: addresses(|endpoint| endpoint.is_ready),
             leaving: addresses(|endpoint| endpoint.is_leaving),
+            is_hand_written: meta.labels.get(MANAGED_BY.0).is_none_or(|manager| manager != MANAGED_BY.1),
         }
     }
 
@@ -210,6 +224,16 @@ impl Slices {
             }
         }
         Some(service)
+    }
+
+    pub(super) fn has_hand_written(&self, service: &Name) -> bool {
+        self.of(service).any(|slice| slice.is_hand_written)
+    }
+
+    /// The addresses of the pods that a Service selects and that take requests.
+    pub(super) fn pod_addresses(&self, service: &Name) -> impl Iterator<Item = IpAddr> {
+        let selected = self.of(service).filter(|slice| !slice.is_hand_written);
+        selected.flat_map(|slice| slice.ready.iter().chain(&slice.leaving)).copied()
     }
 
     fn of(&self, service: &Name) -> impl Iterator<Item = &Slice> {

@@ -11,7 +11,8 @@ use rustls::sign::CertifiedKey;
 use xebec_api::gateway::host::{Closeness, closeness};
 use xebec_proto::tls;
 
-use super::routes::TlsClaim;
+use super::ownership::HostAccess;
+use super::routes::Routes;
 use super::world::Name;
 use super::{Problem, host_keys};
 
@@ -22,20 +23,31 @@ pub(super) type CertificateResult = Result<Arc<CertifiedKey>, String>;
 #[derive(Debug, Default)]
 pub(super) struct Certificates {
     /// Of Ingresses; a wildcard stands for one label, and nothing for every host.
-    by_host: BTreeMap<String, Arc<CertifiedKey>>,
+    by_host: BTreeMap<String, HostCertificate>,
+    access: HostAccess,
     /// Of Gateways.
     by_secret: BTreeMap<Name, Arc<CertifiedKey>>,
 }
 
+/// The certificate that an Ingress has for a host.
+#[derive(Debug)]
+struct HostCertificate {
+    key: Arc<CertifiedKey>,
+    namespace: String,
+    /// It is valid for that host.
+    covers_host: bool,
+}
+
 impl Certificates {
-    /// Of several Ingresses that bring one for a host, the first has it whose certificate can be used.
+    /// Of several Ingresses that bring one for a host, the first has it whose certificate is valid for it, or else the first.
     pub(super) fn new(
-        claims: &[TlsClaim],
+        routes: &Routes,
         of_gateways: &BTreeSet<(Name, Problem)>,
         secrets: &BTreeMap<Name, CertificateResult>,
     ) -> (Certificates, Vec<Problem>) {
-        let (mut certificates, mut problems) = (Certificates::default(), Vec::new());
-        for claim in claims {
+        let mut certificates = Certificates { access: routes.access.clone(), ..Certificates::default() };
+        let mut problems = Vec::new();
+        for claim in &routes.tls {
             let found = match found(&claim.secret, secrets) {
                 Ok(found) => found,
                 Err(message) => {
@@ -47,7 +59,7 @@ impl Certificates {
             let told = |host: &String| format!("the certificate of Secret {} is not for {host}", claim.secret);
             problems.extend(misfit.map(|host| claim.unsaid.saying(told(host))));
             for host in claim.hosts.iter().filter(|host| !claim.is_for_names || is_for(found, host)) {
-                certificates.by_host.entry(host.clone()).or_insert_with(|| found.clone());
+                certificates.offer(host, found, &claim.secret.namespace);
             }
         }
         for (secret, unsaid) in of_gateways {
@@ -59,15 +71,34 @@ impl Certificates {
         (certificates, problems)
     }
 
-    /// The one that Ingresses have for a host, and how close what it stands under is.
+    fn offer(&mut self, host: &str, key: &Arc<CertifiedKey>, namespace: &str) {
+        let covers_host = is_for(key, host);
+        if self.by_host.get(host).is_none_or(|present| covers_host && !present.covers_host) {
+            let certificate = HostCertificate { key: key.clone(), namespace: namespace.to_owned(), covers_host };
+            self.by_host.insert(host.to_owned(), certificate);
+        }
+    }
+
+    /// The one that Ingresses have for a host, and how close what it stands under is. One that is not valid for the host is shown only
+    /// if no other is.
     pub(super) fn find(&self, host: &str) -> Option<(Arc<CertifiedKey>, Option<Closeness>)> {
-        host_keys(host).find_map(|key| Some((self.by_host.get(&*key)?.clone(), Some(closeness(&key)))))
+        let mut candidates = self.candidates(host);
+        let closest = candidates.next()?;
+        let is_valid = |(one, _): &(&HostCertificate, Closeness)| is_for(&one.key, host);
+        let better = if closest.0.covers_host { None } else { candidates.find(is_valid) };
+        let (certificate, closeness) = better.unwrap_or(closest);
+        Some((certificate.key.clone(), Some(closeness)))
     }
 
     /// Whether there is one for this very host: one that is shown for all hosts may be none that its clients trust.
     pub(super) fn has_own(&self, host: &str) -> bool {
-        let found = host_keys(host).find_map(|key| Some((key.is_empty(), self.by_host.get(&*key)?)));
-        found.is_some_and(|(is_for_all, certificate)| !is_for_all || is_for(certificate, host))
+        self.candidates(host).next().is_some_and(|(one, close)| close != closeness("") || is_for(&one.key, host))
+    }
+
+    /// Those that may be shown for a host, the closest first.
+    fn candidates(&self, host: &str) -> impl Iterator<Item = (&HostCertificate, Closeness)> {
+        let all = host_keys(host).filter_map(move |key| Some((self.by_host.get(&*key)?, closeness(&key))));
+        all.filter(move |(one, (is_exact, _))| *is_exact || self.access.permits_default(host, &one.namespace))
     }
 
     /// Whether the one of a Gateway's Secret can be used.
@@ -91,7 +122,7 @@ fn found<'a>(secret: &Name, secrets: &'a BTreeMap<Name, CertificateResult>) -> R
 }
 
 /// Whether clients will take it for this host.
-fn is_for(certified: &CertifiedKey, host: &str) -> bool {
+pub(super) fn is_for(certified: &CertifiedKey, host: &str) -> bool {
     let Ok(name) = ServerName::try_from(host.replacen('*', "any", 1)) else { return true };
     let parsed = certified.end_entity_cert().and_then(ParsedCertificate::try_from);
     parsed.is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())

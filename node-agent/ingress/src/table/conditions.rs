@@ -22,13 +22,16 @@ pub(super) struct Conditions {
 enum ValueMatcher {
     Value(Vec<u8>),
     Pattern(Regex),
+    /// Not understood, so it fits any value. Its rule is refused.
+    Any,
 }
 
 impl ValueMatcher {
-    fn new(one: &ValueMatch) -> Option<ValueMatcher> {
+    fn new(one: &ValueMatch) -> ValueMatcher {
         match one.of.as_str() {
-            "" | "Exact" => Some(ValueMatcher::Value(one.value.clone().into_bytes())),
-            _ => pattern(&one.value).ok().map(ValueMatcher::Pattern),
+            "" | "Exact" => ValueMatcher::Value(one.value.clone().into_bytes()),
+            "RegularExpression" => pattern(&one.value).map_or(ValueMatcher::Any, ValueMatcher::Pattern),
+            _ => ValueMatcher::Any,
         }
     }
 
@@ -36,25 +39,26 @@ impl ValueMatcher {
         match self {
             ValueMatcher::Value(wanted) => wanted == value,
             ValueMatcher::Pattern(regex) => regex.is_match(value),
+            ValueMatcher::Any => true,
         }
     }
 }
 
 impl Conditions {
-    /// None: it cannot be read, so nothing matches.
+    /// None: it names a header or method that no request can have.
     pub(super) fn new(one: &Match, is_grpc: bool) -> Option<Conditions> {
         let mut headers: Vec<(HeaderName, ValueMatcher)> = Vec::new();
         for header in &one.headers {
             let name = HeaderName::from_bytes(header.name.as_bytes()).ok()?;
             // Of two with a name, the first counts.
             if headers.iter().all(|(other, _)| *other != name) {
-                headers.push((name, ValueMatcher::new(header)?));
+                headers.push((name, ValueMatcher::new(header)));
             }
         }
         let mut parameters: Vec<(Vec<u8>, ValueMatcher)> = Vec::new();
         for parameter in &one.query_params {
             if parameters.iter().all(|(other, _)| other != parameter.name.as_bytes()) {
-                parameters.push((parameter.name.clone().into_bytes(), ValueMatcher::new(parameter)?));
+                parameters.push((parameter.name.clone().into_bytes(), ValueMatcher::new(parameter)));
             }
         }
         let method = if one.method.is_empty() { None } else { Some(Method::from_bytes(one.method.as_bytes()).ok()?) };

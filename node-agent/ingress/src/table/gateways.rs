@@ -24,10 +24,12 @@ use xebec_api::gateway::ports::{self, Reach};
 use xebec_api::gateway::protocol::{ListenerProtocol, PortProtocol};
 use xebec_api::gateway::reference::{self, Referrer};
 use xebec_api::gateway::spec::{GatewaySpec, Listener as ListenerSpec};
+use xebec_api::hosts::{HostOwner, Record, owners_first};
 
 use super::RouteQuery;
 use super::backends::ServicePortRef;
 use super::conditions::Conditions;
+use super::ownership::HostAccess;
 use super::paths::Paths;
 use super::problem::Problem;
 use super::route::{Owner, Route, RuleMatch};
@@ -49,6 +51,7 @@ pub(super) struct Gateways {
     pub(super) secrets: BTreeSet<(Name, Problem)>,
     /// The routes that lead somewhere.
     pub(super) owners: BTreeSet<Owner>,
+    access: HostAccess,
 }
 
 /// The listeners of a port.
@@ -65,6 +68,10 @@ struct Listeners {
 struct Listener {
     /// How many Gateways are older than its own.
     age: usize,
+    /// That of its Gateway.
+    namespace: String,
+    /// The hosts of closer listeners of its Gateway that are refused. It must not serve them without what those ask for.
+    excluded: Vec<String>,
     listener_protocol: ListenerProtocol,
     certificates: Vec<Name>,
     /// The rules of its routes, by the patterns of the routes' hosts.
@@ -100,12 +107,15 @@ struct ServedGateway<'a> {
 }
 
 impl Gateways {
-    pub(super) fn new(heard: &GatewayObjects) -> Gateways {
-        let served = heard.served();
+    pub(super) fn new(heard: &GatewayObjects, access: HostAccess, record: &Record) -> Gateways {
+        let mut served = heard.served();
+        if access.is_enforced() {
+            owners_first(&mut served, record, |(name, gateway)| (name.namespace.as_str(), &gateway.spec));
+        }
         let names: Vec<String> = served.iter().map(|(name, _)| name.to_string()).collect();
         let specs = served.iter().map(|(_, gateway)| &gateway.spec);
         let reaches = ports::reaches(names.iter().map(String::as_str).zip(specs));
-        let (mut gateways, mut taking) = (Gateways::default(), BTreeMap::new());
+        let (mut gateways, mut taking) = (Gateways { access, ..Gateways::default() }, BTreeMap::new());
         for (age, ((name, gateway), reach)) in served.into_iter().zip(&reaches).enumerate() {
             taking.insert(name, gateways.open(age, (name, gateway), reach, heard));
         }
@@ -152,7 +162,8 @@ impl Gateways {
             };
             let listeners = self.ports.entry(port.clone()).or_insert_with(new);
             listeners.has_streams |= listener_protocol.is_stream();
-            let opened = Listener { age, listener_protocol, certificates, hosts: BTreeMap::new() };
+            let (namespace, excluded) = (name.namespace.clone(), excluded(listener, &gateway.spec, &verdicts));
+            let opened = Listener { age, namespace, excluded, listener_protocol, certificates, hosts: BTreeMap::new() };
             listeners.by_host.insert(listener.hostname.clone(), opened);
             listener_keys.push(Some((port, listener.hostname.clone())));
         }
@@ -188,7 +199,9 @@ impl Gateways {
             return listeners.has_streams;
         }
         let mut names = host::patterns(host).filter(|pattern| !pattern.is_empty());
-        names.find_map(|pattern| listeners.by_host.get(&*pattern)).is_some_and(|one| one.listener_protocol.is_stream())
+        let is_permitted = |one: &&Listener| self.access.permits(host, &one.namespace);
+        let closest = names.find_map(|pattern| listeners.by_host.get(&*pattern).filter(is_permitted));
+        closest.is_some_and(|one| one.listener_protocol.is_stream())
     }
 
     /// Who gets a whole connection for a host, which is empty if the client names none.
@@ -196,8 +209,9 @@ impl Gateways {
         let found = self.listener(port, host, is_there);
         let (hostname, listener) = found.filter(|(_, listener)| listener.listener_protocol.is_stream())?;
         let closeness = listener.closeness(hostname, host)?;
-        let rules = host::patterns(host).find_map(|pattern| listener.hosts.get(&*pattern))?;
-        let (rule, _) = rules.find(b"/", |_| true)?;
+        let owner = self.owner(port, host);
+        let mut rules = host::patterns(host).filter_map(|pattern| listener.hosts.get(&*pattern));
+        let (rule, _) = rules.find_map(|rules| rules.find(b"/", |rule| rule.is_permitted_by(owner)))?;
         Some(Stream { route: &rule.route, closeness, ends_tls: listener.listener_protocol.ends_tls() })
     }
 
@@ -216,9 +230,11 @@ impl Gateways {
     ) -> Option<RuleMatch<'_>> {
         let found = self.listener(port, query.host, is_there);
         let (hostname, listener) = found.filter(|(_, listener)| !listener.listener_protocol.is_stream())?;
+        let owner = self.owner(port, query.host);
+        let fits = |rule: &Rule| rule.is_permitted_by(owner) && rule.conditions.fit(query.request);
         host::patterns(query.host).find_map(|pattern| {
             let rules = listener.hosts.get(&*pattern)?;
-            let (rule, matched) = rules.find(query.path, |rule| rule.conditions.fit(query.request))?;
+            let (rule, matched) = rules.find(query.path, fits)?;
             let closeness = host::closeness(&pattern).max(host::closeness(hostname));
             Some(RuleMatch { route: &rule.route, matched, closeness: Some(closeness) })
         })
@@ -235,11 +251,18 @@ impl Gateways {
         Some((listener.certificates.as_slice(), listener.closeness(hostname, host)))
     }
 
+    /// Hosts have owners at the ports that namespaces share.
+    fn owner(&self, port: &Port, host: &str) -> Option<&HostOwner> {
+        if port.0.is_none() { self.access.owner(host) } else { None }
+    }
+
     /// The listener that has a host, and the pattern of its hosts. One that ends TLS and has no certificate is closed.
     fn listener(&self, port: &Port, host: &str, is_there: impl Fn(&Name) -> bool) -> Option<(&String, &Listener)> {
         let by_host = &self.ports.get(port)?.by_host;
         let mut gateways = BTreeSet::new();
         let all = host::patterns(host).filter_map(|pattern| by_host.get_key_value(&*pattern));
+        let owner = self.owner(port, host);
+        let all = all.filter(|(_, listener)| listener.may_serve(host, owner));
         let closest = all.filter(|(_, listener)| gateways.insert(listener.age));
         let open = closest.filter(|(_, listener)| {
             !listener.listener_protocol.ends_tls() || listener.certificates.iter().any(&is_there)
@@ -248,12 +271,31 @@ impl Gateways {
     }
 }
 
+impl Rule {
+    fn is_permitted_by(&self, owner: Option<&HostOwner>) -> bool {
+        owner.is_none_or(|owner| owner.permits_route(&self.route.owner.name.namespace))
+    }
+}
+
 impl Listener {
+    fn may_serve(&self, host: &str, owner: Option<&HostOwner>) -> bool {
+        owner.is_none_or(|owner| owner.permits(&self.namespace))
+            && !self.excluded.iter().any(|pattern| host::matches(pattern, host))
+    }
+
     /// How close the host of its closest route is, and its own; `None` if no route is for the host.
     fn closeness(&self, hostname: &str, host: &str) -> Option<Closeness> {
         let route = host::patterns(host).find(|pattern| self.hosts.contains_key(&**pattern))?;
         Some(host::closeness(&route).max(host::closeness(hostname)))
     }
+}
+
+/// The hostnames of the refused listeners that are closer than this one, at its port.
+fn excluded(listener: &ListenerSpec, gateway: &GatewaySpec, verdicts: &[Verdict]) -> Vec<String> {
+    let all = gateway.listeners.iter().zip(verdicts);
+    let refused = all.filter(|(other, verdict)| verdict.refusal.is_some() && other.port == listener.port);
+    let hostnames = refused.map(|(other, _)| &other.hostname);
+    hostnames.filter(|other| host::closeness(other) > host::closeness(&listener.hostname)).cloned().collect()
 }
 
 /// The Secrets that a listener may have certificates from.

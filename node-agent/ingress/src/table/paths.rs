@@ -52,16 +52,53 @@ pub(super) enum Matched<'a> {
 }
 
 impl PathRule {
-    /// A pattern of an Ingress, or a prefix if the text is none.
-    pub(super) fn pattern_or_prefix(text: &str) -> Result<Self, regex::Error> {
-        if !is_pattern(text) {
-            return Ok(PathRule::Prefix(text.to_owned()));
+    /// Stands in for a pattern that cannot be compiled: it has the same precedence, and matches at least what that would.
+    pub(super) fn covering(text: &str) -> Self {
+        match case_insensitive(&regex::escape(literal_prefix(text))) {
+            Ok(regex) => PathRule::Pattern(text.to_owned(), regex),
+            Err(_) => PathRule::Prefix("/".to_owned()),
         }
-        // Bytes of a path need not be UTF-8, and ingress-nginx does not care for upper and lower case.
-        let mut builder = RegexBuilder::new(&format!("^(?:{text})"));
-        let regex = builder.unicode(false).case_insensitive(true).size_limit(LARGEST_PATTERN).build();
-        regex.map(|regex| PathRule::Pattern(text.to_owned(), regex))
     }
+}
+
+/// Compiles a pattern of an Ingress, which matches the start of a path.
+pub(super) fn case_insensitive(source: &str) -> Result<Regex, regex::Error> {
+    // Bytes of a path need not be UTF-8, and ingress-nginx does not care for upper and lower case.
+    let mut builder = RegexBuilder::new(&format!("^(?:{source})"));
+    builder.unicode(false).case_insensitive(true).size_limit(LARGEST_PATTERN).build()
+}
+
+/// The text by which a plain path is ordered among patterns. ingress-nginx adds a slash to prefixes too.
+pub(super) fn literal_rank(text: &str) -> String {
+    format!("{}/", text.strip_suffix('/').unwrap_or(text))
+}
+
+/// What every match of a pattern starts with.
+fn literal_prefix(pattern: &str) -> &str {
+    if has_top_level_alternative(pattern) {
+        return "";
+    }
+    let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
+    let end = pattern.find(|next: char| SIGNS.contains(&next) || next == '.' || !next.is_ascii());
+    let (prefix, rest) = pattern.split_at(end.unwrap_or(pattern.len()));
+    // A quantifier makes the character before it optional.
+    if rest.starts_with(['*', '?', '{']) { &prefix[..prefix.len().saturating_sub(1)] } else { prefix }
+}
+
+fn has_top_level_alternative(pattern: &str) -> bool {
+    let (mut depth, mut is_in_class, mut characters) = (0_usize, false, pattern.chars());
+    while let Some(next) = characters.next() {
+        match next {
+            '\\' => _ = characters.next(),
+            '[' | ']' => is_in_class = next == '[',
+            _ if is_in_class => {}
+            '(' => depth += 1,
+            ')' => depth = depth.saturating_sub(1),
+            '|' if depth == 0 => return true,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// Whether a text is more than a path, where it may be.
@@ -103,9 +140,31 @@ impl<R> Paths<R> {
         if is_exact {
             return self.exact.get_mut(text.as_bytes());
         }
-        let pattern = self.patterns.iter_mut().find(|pattern| pattern.text == text);
+        let rank = if is_pattern(text) { text.to_owned() } else { literal_rank(text) };
+        let pattern = self.patterns.iter_mut().find(|pattern| pattern.text == rank);
         let prefix = text.strip_suffix('/').unwrap_or(text);
         pattern.map(|pattern| &mut pattern.rules).or_else(|| self.prefixes.get_mut(prefix.as_bytes()))
+    }
+
+    /// Orders patterns as ingress-nginx does. There a general pattern such as `/(.*)` hides a plain path with a shorter text; here a
+    /// guarded path is moved ahead of it. Returns the other paths that are hidden, each with its rule and the rule that hides it.
+    pub(super) fn order_patterns(&mut self, has_guard_beyond: impl Fn(&R, &R) -> bool) -> Vec<(String, R, R)>
+    where
+        R: Clone,
+    {
+        self.patterns.sort_by(|one, other| (other.text.len(), &other.text).cmp(&(one.text.len(), &one.text)));
+        let mut hidden = Vec::new();
+        for index in 0..self.patterns.len() {
+            let path = &self.patterns[index];
+            let Some(place) = self.patterns[..index].iter().position(|other| other.hides(&path.text)) else { continue };
+            let (Some(rule), Some(by)) = (path.rules.first(), self.patterns[place].rules.first()) else { continue };
+            if has_guard_beyond(rule, by) {
+                self.patterns[place..=index].rotate_right(1);
+            } else {
+                hidden.push((path.text.clone(), rule.clone(), by.clone()));
+            }
+        }
+        hidden
     }
 
     /// The first rule for this path that fits otherwise too.
@@ -134,6 +193,34 @@ impl<R> Paths<R> {
     }
 }
 
+impl<R> Pattern<R> {
+    /// Whether it is less specific than a plain path, and matches what is below that.
+    fn hides(&self, path: &str) -> bool {
+        let is_more_general = || literal_prefix(&self.text).len() + 1 < path.len();
+        is_pattern(&self.text) && !is_pattern(path) && is_more_general() && self.regex.is_match(path.as_bytes())
+    }
+}
+
 fn first<'a, R>(rules: &'a [R], fits: &impl Fn(&R) -> bool) -> Option<&'a R> {
     rules.iter().find(|rule| fits(rule))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_match_of_a_pattern_starts_with_its_literal_prefix() {
+        for (pattern, expected) in [
+            ("/staff/(?!ping).*", "/staff/"),
+            ("^/staff/?(?!a|b)", "/staff"),
+            ("/a.b(?=c)", "/a"),
+            ("/a(?!x)|/b", ""),
+            ("/a[(]|/b(?!x)", ""),
+            ("/a\\(|/b(?!x)", ""),
+            ("*", ""),
+        ] {
+            assert_eq!(literal_prefix(pattern), expected, "{pattern}");
+        }
+    }
 }

@@ -1,25 +1,31 @@
 //! Hosts and paths, from Ingresses.
 
 mod canary;
+mod hosts;
 mod names;
+mod patterns;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressSpec};
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
 use xebec_api::gateway::host::closeness;
 use xebec_api::gateway::rule::complaint;
+use xebec_api::hosts::{Claimant, ClaimantKind, of_ingress};
 use xebec_api::{Meta, StringMap};
 
 use super::annotations::{self, FAMILY, Options};
 use super::backends::{Protocol, ServicePortRef};
 use super::filters::Filters;
 use super::host_keys;
+use super::ownership::HostAccess;
 use super::passwords::{HASHES, Passwords};
 use super::paths::{Matched, PathRule, Paths, is_pattern};
 use super::problem::Problem;
 use super::route::{Limits, Owner, Route, RuleMatch, Share};
 use super::world::Name;
+use hosts::HostSettings;
+use patterns::Regexes;
 
 /// An Ingress, as far as it matters.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,6 +36,9 @@ pub(super) struct Ingress {
     created: String,
     pub(super) annotations: StringMap,
     pub(super) spec: IngressSpec,
+    pub(super) claimant: Claimant,
+    /// All that it names.
+    pub(super) hosts: BTreeSet<String>,
 }
 
 impl Ingress {
@@ -39,9 +48,31 @@ impl Ingress {
             uid: meta.uid.clone(),
             created: meta.creation_timestamp.clone().unwrap_or_default(),
             annotations: meta.annotations.clone(),
+            claimant: Claimant::new(ClaimantKind::Ingress, meta),
+            hosts: of_ingress(&meta.annotations, &spec),
             spec,
         }
     }
+
+    /// Its rules for the hosts that it may serve, each with its host in lower case.
+    fn rules(&self, access: &HostAccess) -> Vec<(String, &IngressRule)> {
+        let all = self.spec.rules.iter().flatten();
+        let all = all.map(|rule| (rule.host.as_deref().unwrap_or_default().to_ascii_lowercase(), rule));
+        all.filter(|(host, _)| access.permits(host, &self.name.namespace)).collect()
+    }
+
+    /// The paths of those rules.
+    fn paths(&self, access: &HostAccess) -> Vec<(String, &HTTPIngressPath)> {
+        let mut paths = Vec::new();
+        for (host, rule) in self.rules(access) {
+            paths.extend(rule.http.iter().flat_map(|http| &http.paths).map(|path| (host.clone(), path)));
+        }
+        paths
+    }
+}
+
+fn text_of(path: &HTTPIngressPath) -> &str {
+    path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/")
 }
 
 /// That an Ingress has a certificate for these hosts.
@@ -108,7 +139,11 @@ pub(super) struct Routes {
     /// The oldest Ingress first.
     pub(super) tls: Vec<TlsClaim>,
     pub(super) logins: Vec<LoginClaim>,
+    /// The hosts of `auth-url`, with what to say to the Ingress if one is refused.
+    pub(super) auth_hosts: Vec<(String, Problem)>,
     pub(super) problems: Vec<Problem>,
+    pub(super) access: HostAccess,
+    settings: BTreeMap<String, HostSettings>,
 }
 
 #[derive(Debug, Default)]
@@ -116,37 +151,59 @@ struct Host {
     paths: Paths<Arc<Route>>,
     /// For paths that no rule fits: the default backend of an Ingress that has rules for this host.
     fallback: Option<Arc<Route>>,
+    /// Those that have rules for it.
+    namespaces: BTreeSet<String>,
 }
 
 impl Routes {
     /// The oldest Ingress has what several claim.
-    pub(super) fn new(mut ingresses: Vec<&Ingress>) -> Routes {
+    pub(super) fn new(mut ingresses: Vec<&Ingress>, access: HostAccess) -> Routes {
         ingresses.sort_by_key(|ingress| (&ingress.created, &ingress.name));
-        let mut routes = Routes::default();
+        let mut routes = Routes { access, ..Routes::default() };
         let read = ingresses.into_iter().map(|ingress| (ingress, routes.read(ingress)));
         let (canaries, others): (Vec<_>, Vec<_>) = read.partition(|(_, options)| options.canary.is_canary);
+        routes.settings = HostSettings::all(&others, &routes.access);
         for (ingress, options) in &others {
             let mut adding = Adding::new(&mut routes, ingress, options);
             adding.rules();
             adding.tls();
             adding.login();
         }
+        others.iter().for_each(|(ingress, options)| Adding::new(&mut routes, ingress, options).widen_exact_paths());
         canaries.iter().for_each(|(ingress, options)| Adding::new(&mut routes, ingress, options).canary());
         others.iter().for_each(|(ingress, options)| Adding::new(&mut routes, ingress, options).names());
+        routes.order_patterns(&others.iter().map(|(ingress, _)| (&ingress.name, *ingress)).collect());
         routes
+    }
+
+    fn order_patterns(&mut self, ingresses: &BTreeMap<&Name, &Ingress>) {
+        for (name, host) in &mut self.hosts {
+            for (path, route, by) in host.paths.order_patterns(|one, by| one.options.has_guard_beyond(&by.options)) {
+                let message = format!("{name}{path} is hidden by a longer regular expression of {}", by.owner);
+                let ingress = ingresses.get(&route.owner.name);
+                self.problems.extend(ingress.map(|ingress| Problem::new(ingress, "PathHidden", message)));
+            }
+        }
     }
 
     /// Where a request goes.
     pub(super) fn find(&self, host: &str, path: &[u8]) -> Option<RuleMatch<'_>> {
-        let found = host_keys(host).find_map(|key| Some((self.host(&key)?, closeness(&key))));
+        let is_permitted = |namespace: &String| self.access.permits_default(host, namespace);
+        let mut hosts = host_keys(host).filter_map(|key| Some((self.host(&key)?, closeness(&key))));
+        let found = hosts.find(|(rules, (is_exact, _))| *is_exact || rules.namespaces.iter().any(is_permitted));
+        // Rules for the host itself were checked when they were added.
+        let applies = |route: &Arc<Route>| is_permitted(&route.owner.name.namespace);
         let of_host = found.and_then(|(host, closeness)| {
-            let by_path = host.paths.find(path, |_| true);
-            let (route, matched) = by_path.or_else(|| Some((host.fallback.as_ref()?, Matched::Exact)))?;
+            let fits = |route: &Arc<Route>| closeness.0 || applies(route);
+            let fallback = || Some((host.fallback.as_ref().filter(|route| fits(route))?, Matched::Exact));
+            let (route, matched) = host.paths.find(path, fits).or_else(fallback)?;
             Some(RuleMatch { route, matched, closeness: Some(closeness) })
         });
-        let stranger = self.stranger.as_ref().filter(|_| found.is_none());
-        let of_all = self.fallback.as_ref().or(stranger);
-        of_host.or_else(|| Some(RuleMatch { route: of_all?, matched: Matched::Exact, closeness: None }))
+        of_host.or_else(|| {
+            let stranger = self.stranger.iter().filter(|_| found.is_none());
+            let route = self.fallback.iter().chain(stranger).find(|route| applies(route))?;
+            Some(RuleMatch { route, matched: Matched::Exact, closeness: None })
+        })
     }
 
     /// Whether requests for a host may go anywhere.
@@ -182,63 +239,129 @@ impl<'a> Adding<'a> {
 
 impl Adding<'_> {
     fn rules(&mut self) {
-        let Ingress { spec, .. } = self.ingress;
-        let fallback = spec.default_backend.as_ref().and_then(|backend| self.route(backend, None));
-        let rules = spec.rules.as_deref().unwrap_or_default();
-        if rules.is_empty() {
+        let ingress = self.ingress;
+        let default = ingress.spec.default_backend.as_ref();
+        let fallback = default.and_then(|backend| self.route(backend, None, self.options.clone()));
+        if ingress.spec.rules.as_deref().unwrap_or_default().is_empty() {
             self.routes.fallback = self.routes.fallback.take().or(fallback);
             return;
         }
-        self.routes.stranger = self.routes.stranger.take().or_else(|| fallback.clone());
-        for rule in rules {
-            let name = rule.host.as_deref().unwrap_or_default().to_ascii_lowercase();
-            let host = self.routes.hosts.entry(name.clone()).or_default();
-            host.fallback = host.fallback.take().or_else(|| fallback.clone());
-            for path in rule.http.iter().flat_map(|http| &http.paths) {
-                self.path(&name, path);
-            }
+        self.routes.stranger = self.routes.stranger.take().or(fallback);
+        for (name, _) in ingress.rules(&self.routes.access) {
+            let options = self.options_for(&name);
+            let fallback = default.and_then(|backend| self.route(backend, None, options));
+            let host = self.routes.hosts.entry(name).or_default();
+            host.fallback = host.fallback.take().or(fallback);
+            host.namespaces.insert(ingress.name.namespace.clone());
+        }
+        for (host, path) in ingress.paths(&self.routes.access) {
+            self.path(&host, path);
+        }
+    }
+
+    /// The Ingress' own options, closed if another Ingress closes the host.
+    fn options_for(&mut self, host: &str) -> Arc<Options> {
+        let closed_by =
+            self.routes.settings.get(host).and_then(|all| all.closed_by(host, &self.ingress.name.namespace));
+        let Some(by) = closed_by.filter(|_| !self.options.is_closed) else { return self.options.clone() };
+        let message = format!("host {host:?} is closed: Ingress {by} has a guard for all of it that is not understood");
+        self.tell("HostClosed", message);
+        self.options.closed()
+    }
+
+    fn regexes(&self, host: &str, text: &str) -> Regexes {
+        if self.options.uses_regex_for(text) {
+            Regexes::OfIngress
+        } else if self.routes.settings.get(host).is_some_and(|settings| settings.uses_regexes) {
+            Regexes::OfHost
+        } else {
+            Regexes::Unused
         }
     }
 
     fn path(&mut self, host: &str, path: &HTTPIngressPath) {
-        let text = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
-        let Some(route) = self.route(&path.backend, Some(text)) else { return };
-        let place = if host.is_empty() { text.to_owned() } else { format!("{host}{text}") };
-        let may_be_pattern = self.options.use_regex || self.options.rewrite.is_some();
-        let rule = match path.path_type.as_str() {
-            "Exact" => Ok(PathRule::Exact(text.to_owned())),
-            _ if may_be_pattern => PathRule::pattern_or_prefix(text),
-            _ => Ok(PathRule::Prefix(text.to_owned())),
+        let (text, mut options) = (text_of(path), self.options_for(host));
+        let (place, regexes) = (format!("{host}{text}"), self.regexes(host, text));
+        let rule = if path.path_type == "Exact" {
+            Ok(PathRule::Exact(text.to_owned()))
+        } else {
+            patterns::rule(text, regexes)
         };
-        let rule = match rule {
+        let rule = match rule.map_err(|error| complaint(&error)) {
             Ok(rule) => rule,
-            Err(error) => {
-                let why = complaint(&error);
+            // Without the rule, its requests would go to another one that may have no guard.
+            Err(why) if options.is_guarded() => {
+                let effect = "all paths that it could match are closed";
+                self.tell("BadPath", format!("{place} is no regular expression ({why}) and has a guard: {effect}"));
+                options = options.closed();
+                PathRule::covering(text)
+            }
+            Err(_) if regexes == Regexes::OfHost => PathRule::Prefix(text.to_owned()),
+            Err(why) => {
                 return self
                     .tell("BadPath", format!("{place} leads nowhere, since it is no regular expression: {why}"));
             }
         };
-        let routes = self.routes.hosts.entry(host.to_owned()).or_default().paths.at(&rule);
-        match routes.first().cloned() {
-            None => routes.push(route),
-            // Said twice, or with and without a slash at the end.
-            Some(by) if by.owner == route.owner && by.backends().eq(route.backends()) => {}
-            Some(by) => self.tell("PathTaken", format!("{place} leads where {} says, which is older", by.owner)),
+        if let Some(route) = self.route(&path.backend, Some(text), options) {
+            self.insert(host, &rule, route, &place);
         }
     }
 
-    /// Where a rule with this path leads; the default backend has none.
-    fn route(&mut self, backend: &IngressBackend, path: Option<&str>) -> Option<Arc<Route>> {
-        let number = self.number(backend, self.options.protocol)?;
-        let rewrite = self.options.rewrite.clone().filter(|rewrite| path.is_some_and(|path| !rewrite.is_idle(path)));
+    fn insert(&mut self, host: &str, rule: &PathRule, route: Arc<Route>, place: &str) {
+        let routes = self.routes.hosts.entry(host.to_owned()).or_default().paths.at(rule);
+        let Some(by) = routes.first_mut() else { return routes.push(route) };
+        // Said twice, or with and without a slash at the end.
+        if by.owner == route.owner && by.backends().eq(route.backends()) {
+            return;
+        }
+        let older = by.owner.clone();
+        let loses_guard =
+            older.name.namespace == route.owner.name.namespace && route.options.has_guard_beyond(&by.options);
+        let message = match Arc::get_mut(by).filter(|_| loses_guard) {
+            Some(by) => {
+                by.options = by.options.closed();
+                format!("{place} is closed: {older}, which is older, has the same path without this Ingress' guard")
+            }
+            None => format!("{place} leads where {older} says, which is older"),
+        };
+        self.tell("PathTaken", message);
+    }
+
+    /// Where paths are patterns, ingress-nginx takes exact ones for patterns too. Only guards need that here, and only where no other
+    /// rule has the path.
+    fn widen_exact_paths(&mut self) {
+        let ingress = self.ingress;
+        let paths = if self.options.is_guarded() { ingress.paths(&self.routes.access) } else { Vec::new() };
+        for (host, path) in paths.into_iter().filter(|(_, path)| path.path_type == "Exact") {
+            let (text, options) = (text_of(path), self.options_for(&host));
+            let (rule, options) = match patterns::rule(text, self.regexes(&host, text)) {
+                Ok(rule @ PathRule::Pattern(..)) => (rule, options),
+                Ok(_) => continue,
+                Err(_) => (PathRule::covering(text), options.closed()),
+            };
+            let route = self.route(&path.backend, Some(text), options);
+            let routes = self.routes.hosts.entry(host).or_default().paths.at(&rule);
+            if routes.is_empty() {
+                routes.extend(route);
+            }
+        }
+    }
+
+    /// Where a rule with this path leads; the default backend has none. A guarded rule stays even if it leads nowhere.
+    fn route(&mut self, backend: &IngressBackend, path: Option<&str>, options: Arc<Options>) -> Option<Arc<Route>> {
+        let number = self.number(backend, options.protocol);
+        if number.is_none() && !options.is_guarded() {
+            return None;
+        }
+        let rewrite = options.rewrite.clone().filter(|rewrite| path.is_some_and(|path| !rewrite.is_idle(path)));
         Some(Arc::new(Route {
             owner: Owner::ingress(&self.ingress.name),
-            options: self.options.clone(),
+            options,
             limits: Limits::default(),
             path: path.filter(|path| !is_pattern(path)).unwrap_or("/").to_owned(),
             rewrite,
             filters: self.filters.clone(),
-            shares: vec![Share { backend: Some(number), weight: 1, filters: self.filters.clone() }],
+            shares: vec![Share { backend: number, weight: 1, filters: self.filters.clone() }],
             canary: None,
         }))
     }
@@ -265,6 +388,7 @@ impl Adding<'_> {
                 hosts.push(String::new());
             }
             hosts.iter_mut().for_each(|host| host.make_ascii_lowercase());
+            hosts.retain(|host| self.routes.access.permits(host, &self.ingress.name.namespace));
             let secret = Name::new(&self.ingress.name.namespace, secret);
             let unsaid = Problem::new(self.ingress, "NoCertificate", "");
             self.routes.tls.push(TlsClaim { secret, hosts, is_for_names: false, unsaid });
@@ -278,6 +402,8 @@ impl Adding<'_> {
             let unsaid = Problem::new(self.ingress, "NoPasswords", "");
             self.routes.logins.push(LoginClaim { secret, are_keys, unsaid });
         }
+        let auth_host = self.options.external_auth.host();
+        self.routes.auth_hosts.extend(auth_host.map(|host| (host, Problem::new(self.ingress, "", ""))));
     }
 
     fn tell(&mut self, reason: &'static str, message: String) {

@@ -31,6 +31,8 @@ pub(crate) fn set(world: &mut World, object: &Value) {
         "BackendTLSPolicy" => Source::BackendTlsPolicy,
         "Namespace" => Source::Namespace,
         "ConfigMap" if object["metadata"]["name"] == "xebec-network" => Source::Settings,
+        "ConfigMap" if object["metadata"]["name"] == "xebec-security" => Source::Security,
+        "ConfigMap" if object["metadata"]["name"] == "xebec-hosts" => Source::Hosts,
         "ConfigMap" => Source::Answers,
         other => Source::Route(RouteKind::ALL.into_iter().find(|kind| kind.name() == other).expect(other)),
     };
@@ -118,4 +120,23 @@ pub(crate) fn secret(name: &str, hosts: &[&str]) -> Value {
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "shop"}, "type": "kubernetes.io/tls",
         "data": {"tls.crt": encoded(certificate.pem()), "tls.key": encoded(key.serialize_pem())},
     })
+}
+
+/// The security settings with one key.
+pub(crate) fn security(key: &str, mode: &str) -> Value {
+    let metadata = json!({"name": "xebec-security", "namespace": "kube-system"});
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {key: mode}})
+}
+
+/// The record of hosts, in a cluster with these address ranges.
+pub(crate) fn host_record(owners: &Value, ranges: &str) -> Value {
+    let annotations = json!({"xebec.dev/cluster-ranges": ranges});
+    let metadata = json!({"name": "xebec-hosts", "namespace": "kube-system", "annotations": annotations});
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": owners})
+}
+
+/// The same object in another namespace.
+pub(crate) fn moved(mut object: Value, namespace: &str) -> Value {
+    object["metadata"]["namespace"] = namespace.into();
+    object
 }

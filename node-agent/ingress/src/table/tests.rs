@@ -1,4 +1,7 @@
 mod annotations;
+mod destinations;
+mod guards;
+mod ownership;
 
 use http::Request;
 use serde_json::{Value, json};

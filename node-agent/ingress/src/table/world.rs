@@ -1,23 +1,29 @@
 //! What the API says, as far as requests from outside are concerned.
 
+mod resolve;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ipnetwork::IpNetwork;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::networking::v1::{IngressClassSpec, IngressSpec};
 use xebec_api::gateway::{self, RouteKind, ports};
+use xebec_api::hosts::{CLUSTER_RANGES, Record};
 use xebec_api::ingress_class::{self, Class};
-use xebec_api::{Object, SpecOf};
+use xebec_api::security_settings::Protection;
+use xebec_api::{Meta, Object, SpecOf};
 
-use super::backends::{self, Service, Slice, Slices, is_wanted};
+use super::backends::{Service, Slice, Slices, is_wanted};
 use super::certificates::{self, Certificates};
 use super::gateways::{GatewayObjects, Gateways};
+use super::ownership::{HostAccess, Ownership};
 use super::passwords::Passwords;
 use super::routes::{Ingress, Routes};
 use super::settings::Settings;
-use super::{Problem, Table};
+use super::{Kind, Owner, Problem, Table};
 
 /// An object's namespace, empty for what is in none, and its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +76,10 @@ pub enum Source {
     Answers,
     /// Who is in front of the proxy, and more. Only one ConfigMap is of interest.
     Settings,
+    /// Which protections are enforced. Only one ConfigMap is of interest.
+    Security,
+    /// The owners of hosts, and the cluster's address ranges. Only one ConfigMap is of interest.
+    Hosts,
 }
 
 impl Source {
@@ -106,7 +116,7 @@ impl Source {
             Source::ReferenceGrant => (gateway::GROUP, "referencegrants"),
             Source::BackendTlsPolicy => (gateway::GROUP, "backendtlspolicies"),
             Source::Namespace => ("", "namespaces"),
-            Source::Answers | Source::Settings => ("", "configmaps"),
+            Source::Answers | Source::Settings | Source::Security | Source::Hosts => ("", "configmaps"),
         }
     }
 
@@ -140,6 +150,16 @@ pub struct World {
     settings: Arc<Settings>,
     /// What is wrong with the settings.
     settings_problems: Vec<Problem>,
+    /// The `data` of the security settings.
+    security: BTreeMap<String, String>,
+    host_record: Record,
+    cluster_ranges: Vec<IpNetwork>,
+    /// None since something has changed that may name a host.
+    ownership: Option<Ownership>,
+    /// What `routes` and `gateways` were made with.
+    access: HostAccess,
+    /// The namespaces whose Services the last table's destinations depend on.
+    watched_namespaces: BTreeSet<String>,
     /// None since an Ingress or a class has changed.
     routes: Option<Arc<Routes>>,
     /// None since something of the Gateway API has changed.
@@ -184,12 +204,14 @@ impl World {
                 // Its status changes as nodes come and go.
                 if self.ingresses.get(name) != Some(&ingress) {
                     self.ingresses.insert(name.clone(), ingress);
-                    self.routes = None;
+                    (self.routes, self.ownership) = (None, None);
                 }
             }
             Source::Service => {
                 let spec = &object.service()?.spec;
-                self.services.insert(name.clone(), Service::new(spec));
+                // Afterwards nothing shows that it allowed other namespaces.
+                self.is_told &= !self.affects_destinations(name);
+                self.services.insert(name.clone(), Service::new(object.meta(), spec));
                 self.touched.insert(name.clone());
                 self.set_target_ports(name, ports::target_ports(object.meta(), spec));
             }
@@ -209,19 +231,34 @@ impl World {
                     passwords.insert(name.clone(), Passwords::new(data));
                 }
             }
-            Source::Answers => self.answers = Arc::new(object.decode::<ConfigMap>().ok()?.data.unwrap_or_default()),
-            Source::Settings => {
+            Source::Answers | Source::Settings | Source::Security | Source::Hosts => {
                 let data = object.decode::<ConfigMap>().ok()?.data.unwrap_or_default();
-                let (settings, problems) = Settings::read(&object.meta().uid, &data);
-                (self.settings, self.settings_problems) = (Arc::new(settings), problems);
+                self.set_config_map(source, object.meta(), data);
             }
             other => {
                 if self.heard.set(other, name, &object)? {
-                    self.gateways = None;
+                    (self.gateways, self.ownership) = (None, None);
                 }
             }
         }
         Some(())
+    }
+
+    fn set_config_map(&mut self, source: Source, meta: &Meta, data: BTreeMap<String, String>) {
+        match source {
+            Source::Answers => self.answers = Arc::new(data),
+            Source::Settings => {
+                let (settings, problems) = Settings::read(&meta.uid, &data);
+                (self.settings, self.settings_problems) = (Arc::new(settings), problems);
+            }
+            Source::Security => (self.security, self.ownership) = (data, None),
+            Source::Hosts => {
+                let ranges = meta.annotations.get(CLUSTER_RANGES).into_iter().flat_map(|all| all.split(','));
+                self.cluster_ranges = ranges.filter_map(|range| range.trim().parse().ok()).collect();
+                (self.host_record, self.gateways, self.ownership) = (data, None, None);
+            }
+            _ => {}
+        }
     }
 
     /// An object is gone.
@@ -234,9 +271,10 @@ impl World {
             }
             Source::Ingress => {
                 self.ingresses.remove(name);
-                self.routes = None;
+                (self.routes, self.ownership) = (None, None);
             }
             Source::Service => {
+                self.is_told &= !self.affects_destinations(name);
                 self.services.remove(name);
                 self.touched.insert(name.clone());
                 self.set_target_ports(name, Vec::new());
@@ -249,9 +287,11 @@ impl World {
             }
             Source::Answers => self.answers = Arc::default(),
             Source::Settings => (self.settings, self.settings_problems) = (Arc::default(), Vec::new()),
+            // The leader creates both again. Until then no protection lapses.
+            Source::Security | Source::Hosts => {}
             other => {
                 if self.heard.remove(other, name) {
-                    self.gateways = None;
+                    (self.gateways, self.ownership) = (None, None);
                 }
             }
         }
@@ -260,7 +300,7 @@ impl World {
     /// There are no kinds of the Gateway API any more.
     pub fn forget_gateways(&mut self) {
         self.heard = GatewayObjects::default();
-        self.gateways = None;
+        (self.gateways, self.ownership) = (None, None);
         self.is_told = false;
     }
 
@@ -278,7 +318,7 @@ impl World {
     pub fn has_changed(&mut self) -> bool {
         let (routes, gateways) = (self.routes(), self.gateways());
         let is_named = |service: &Name| [&routes.wanted, &gateways.wanted].iter().any(|all| is_wanted(all, service));
-        !self.is_told || self.touched.iter().any(is_named)
+        !self.is_told || self.touched.iter().any(|service| is_named(service) || self.affects_destinations(service))
     }
 
     /// The Secrets that Ingresses and Gateways name for their certificates and logins.
@@ -293,15 +333,10 @@ impl World {
     /// Who gets a request now.
     pub fn table(&mut self) -> Table {
         let (routes, gateways) = (self.routes(), self.gateways());
-        let find =
-            |wanted, may_lead_out| backends::find(wanted, &self.services, &self.slices, may_lead_out).into_iter();
-        let (backends, missing): (Vec<_>, Vec<_>) =
-            find(&routes.wanted, true).map(|(one, why)| (Arc::new(one), why)).unzip();
-        let of_gateways =
-            find(&gateways.wanted, false).map(|(one, why)| why.is_none().then(|| Arc::new(one))).collect();
-        let unserved =
-            routes.naming.iter().filter_map(|(number, unsaid)| Some(unsaid.saying(missing.get(*number)?.clone()?)));
-        let mut problems: Vec<Problem> = routes.problems.iter().cloned().chain(unserved).collect();
+        let mut backends = self.resolve_backends(&routes, &gateways);
+        let mut problems: Vec<Problem> = routes.problems.iter().cloned().chain(backends.problems.drain(..)).collect();
+        let is_served = |owner: &Owner| self.is_served(owner, &gateways);
+        problems.extend(self.ownership.iter().flat_map(|ownership| ownership.problems(is_served)));
         let (certificates, more) = self.certificates(&routes, &gateways);
         problems.extend(more);
         problems.extend(self.settings_problems.iter().cloned());
@@ -318,10 +353,11 @@ impl World {
         let (answers, settings) = (self.answers.clone(), self.settings.clone());
         Table {
             routes,
-            backends,
+            backends: backends.of_ingresses,
+            destinations: backends.destinations,
             target_ports: target_ports.collect(),
             gateways,
-            of_gateways,
+            of_gateways: backends.of_gateways,
             certificates,
             answers,
             settings,
@@ -334,24 +370,48 @@ impl World {
     fn certificates(&mut self, routes: &Arc<Routes>, gateways: &Arc<Gateways>) -> (Arc<Certificates>, Vec<Problem>) {
         let is_same = |made: &CertificateCheck| Arc::ptr_eq(&made.by.0, routes) && Arc::ptr_eq(&made.by.1, gateways);
         let looked = self.certificates.take().filter(is_same).unwrap_or_else(|| {
-            let (certificates, problems) = Certificates::new(&routes.tls, &gateways.secrets, &self.secrets);
+            let (certificates, problems) = Certificates::new(routes, &gateways.secrets, &self.secrets);
             CertificateCheck { by: (routes.clone(), gateways.clone()), certificates: Arc::new(certificates), problems }
         });
         let looked = self.certificates.insert(looked);
         (looked.certificates.clone(), looked.problems.clone())
     }
 
+    fn is_ours(&self, ingress: &Ingress) -> bool {
+        ingress_class::is_ours(&ingress.annotations, &ingress.spec, &self.classes)
+    }
+
+    fn is_served(&self, owner: &Owner, gateways: &Gateways) -> bool {
+        match owner.kind {
+            Kind::Ingress => self.ingresses.get(&owner.name).is_some_and(|ingress| self.is_ours(ingress)),
+            Kind::Gateway => self.heard.is_served(&owner.name),
+            Kind::Route(_) | Kind::Settings => gateways.owners.contains(owner),
+        }
+    }
+
+    /// Decides who owns the hosts, and discards what was built for other owners.
+    fn update_ownership(&mut self) {
+        let is_enforced = Protection::IngressHosts.is_enforced_in(Some(&self.security));
+        let decide = || Ownership::new(self.ingresses.values(), &self.heard, &self.host_record, is_enforced);
+        let access = &self.ownership.get_or_insert_with(decide).access;
+        if *access != self.access {
+            (self.routes, self.gateways) = (None, None);
+        }
+        self.access = access.clone();
+    }
+
     fn routes(&mut self) -> Arc<Routes> {
-        let (ingresses, classes) = (&self.ingresses, &self.classes);
-        let make = || {
-            let ours = ingresses.values();
-            let ours = ours.filter(|one| ingress_class::is_ours(&one.annotations, &one.spec, classes));
-            Arc::new(Routes::new(ours.collect()))
-        };
-        self.routes.get_or_insert_with(make).clone()
+        self.update_ownership();
+        let routes = self.routes.take().unwrap_or_else(|| {
+            let ours = self.ingresses.values().filter(|ingress| self.is_ours(ingress));
+            Arc::new(Routes::new(ours.collect(), self.access.clone()))
+        });
+        self.routes.insert(routes).clone()
     }
 
     fn gateways(&mut self) -> Arc<Gateways> {
-        self.gateways.get_or_insert_with(|| Arc::new(Gateways::new(&self.heard))).clone()
+        self.update_ownership();
+        let make = || Arc::new(Gateways::new(&self.heard, self.access.clone(), &self.host_record));
+        self.gateways.get_or_insert_with(make).clone()
     }
 }

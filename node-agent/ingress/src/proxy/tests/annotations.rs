@@ -92,7 +92,7 @@ async fn another_service_says_who_comes_in() {
         assert!(question.contains(&format!("\r\n{line}\r\n")), "{line} in {question}");
     }
     let mut allowed = request("POST", "/x", "hello");
-    for (name, value) in [("cookie", "in=1"), ("x-note", "admin")] {
+    for (name, value) in [("cookie", "in=1"), ("x-note", "admin"), ("x_note", "admin")] {
         allowed.headers_mut().insert(name, value.parse().unwrap());
     }
     let answer = running.client().await.send_request(allowed).await.unwrap();

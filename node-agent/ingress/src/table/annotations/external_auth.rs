@@ -1,6 +1,7 @@
 //! `auth-url` and what belongs to it: another service says who is let in.
 
-use http::{HeaderName, Method};
+use http::uri::Authority;
+use http::{HeaderName, Method, Uri};
 
 use crate::table::template::{RequestUrl, Template};
 use crate::table::values::ValueError;
@@ -63,6 +64,18 @@ impl ExternalAuth {
         Ok(())
     }
 
+    /// Whether there is a service to ask.
+    pub fn is_wanted(&self) -> bool {
+        self.url.is_some()
+    }
+
+    /// The service's host. Where it depends on the request, this is a name that does not exist.
+    pub(in crate::table) fn host(&self) -> Option<String> {
+        let (authority, uri) = (Authority::from_static("any.host.invalid"), Uri::from_static("/"));
+        let url = self.url(RequestUrl { is_secure: false, authority: &authority, uri: &uri })?;
+        url.parse::<Uri>().ok()?.host().map(str::to_owned)
+    }
+
     /// Whom to ask about a request, if anybody.
     pub fn url(&self, requested: RequestUrl<'_>) -> Option<String> {
         Some(self.url.as_ref()?.fill(requested))
@@ -92,9 +105,6 @@ impl ExternalAuth {
 
 #[cfg(test)]
 mod tests {
-    use http::Uri;
-    use http::uri::Authority;
-
     use super::*;
 
     #[test]

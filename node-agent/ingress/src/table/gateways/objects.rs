@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use xebec_api::gateway::reference::Test;
 use xebec_api::gateway::spec::{ClassSpec, GatewaySpec, GrantSpec, RouteSpec, TlsPolicySpec};
 use xebec_api::gateway::{CONTROLLER, RouteKind, listener};
+use xebec_api::hosts::{Claimant, ClaimantKind, Claims};
 use xebec_api::{Object, SpecOf, StringMap};
 
 use super::matches::{self, RouteMatch};
@@ -30,6 +31,7 @@ pub(super) struct GatewayObject {
     pub(super) uid: String,
     created: String,
     pub(super) spec: GatewaySpec,
+    claimant: Claimant,
 }
 
 #[derive(Debug)]
@@ -37,14 +39,15 @@ pub(super) struct RouteObject {
     pub(super) kind: RouteKind,
     pub(super) created: String,
     pub(super) spec: RouteSpec,
+    claimant: Claimant,
     /// How requests come to each of its rules, and whether that can be followed.
     pub(super) rules: Vec<(Vec<RouteMatch>, bool)>,
 }
 
 impl RouteObject {
-    fn new(kind: RouteKind, created: String, spec: RouteSpec) -> RouteObject {
+    fn new(kind: RouteKind, created: String, spec: RouteSpec, claimant: Claimant) -> RouteObject {
         let rules = spec.rules.iter().map(|rule| (matches::of(rule, kind), rule.refusal().is_none())).collect();
-        RouteObject { kind, created, spec, rules }
+        RouteObject { kind, created, spec, claimant, rules }
     }
 }
 
@@ -61,16 +64,17 @@ impl GatewayObjects {
             Source::Gateway if object.meta().deletion_timestamp.is_some() => self.remove(source, name),
             Source::Gateway => {
                 let spec = object.decode::<SpecOf<GatewaySpec>>().ok()?.spec.unwrap_or_default();
-                let gateway = GatewayObject { uid: object.meta().uid.clone(), created: created(), spec };
+                let claimant = Claimant::new(ClaimantKind::Gateway, object.meta());
+                let gateway = GatewayObject { uid: object.meta().uid.clone(), created: created(), spec, claimant };
                 put(&mut self.gateways, name.clone(), gateway)
             }
             Source::Route(kind) => {
                 let (created, spec) = (created(), kind.read(object).ok()?);
-                let key = (kind, name.clone());
-                let is_it = |present: &RouteObject| present.created == created && present.spec == spec;
+                let (key, claimant) = ((kind, name.clone()), Claimant::new(ClaimantKind::Route(kind), object.meta()));
+                let is_it = |present: &RouteObject| present.claimant == claimant && present.spec == spec;
                 let is_new = !self.routes.get(&key).is_some_and(is_it);
                 if is_new {
-                    self.routes.insert(key, RouteObject::new(kind, created, spec));
+                    self.routes.insert(key, RouteObject::new(kind, created, spec, claimant));
                 }
                 is_new
             }
@@ -102,12 +106,21 @@ impl GatewayObjects {
 
     /// The Gateways that we serve, the oldest first.
     pub(super) fn served(&self) -> Vec<(&Name, &GatewayObject)> {
-        let is_ours = |spec: &GatewaySpec| self.classes.get(&spec.gateway_class_name) == Some(&true);
-        let all = self.gateways.iter();
-        let mut served: Vec<_> =
-            all.filter(|(_, one)| is_ours(&one.spec) && listener::refusal(&one.spec).is_none()).collect();
+        let mut served: Vec<_> = self.gateways.iter().filter(|(name, _)| self.is_served(name)).collect();
         served.sort_by_key(|(name, gateway)| (&gateway.created, *name));
         served
+    }
+
+    pub(in crate::table) fn is_served(&self, gateway: &Name) -> bool {
+        let is_ours = |spec: &GatewaySpec| self.classes.get(&spec.gateway_class_name) == Some(&true);
+        self.gateways.get(gateway).is_some_and(|one| is_ours(&one.spec) && listener::refusal(&one.spec).is_none())
+    }
+
+    /// Adds the hosts that Gateways and routes name.
+    pub(in crate::table) fn add_claims<'a>(&'a self, claims: &mut Claims<'a>) {
+        let gateways: Vec<_> = self.gateways.values().map(|gateway| (&gateway.claimant, &gateway.spec)).collect();
+        let routes: Vec<_> = self.routes.values().map(|route| (&route.claimant, &route.spec)).collect();
+        claims.add_gateways(&gateways, &routes, &|namespace| self.namespaces.get(namespace));
     }
 
     /// Looks through the ReferenceGrants of a namespace.

@@ -125,7 +125,7 @@ impl RouteBuilder<'_> {
     }
 }
 
-/// A pod may be silent for as long as for an Ingress, or as the route allows. A call by gRPC may last, and pings tell whether the pod does.
+/// A pod may be silent for as long as for an Ingress, or as the route allows. A call by gRPC may last, and TCP keepalive tells whether the pod does.
 fn options(rule: &Rule, kind: RouteKind) -> Options {
     let spec::Timeouts { request, backend_request } = &rule.timeouts;
     let given = [request, backend_request].into_iter().flatten().filter_map(|text| duration(text));

@@ -4,7 +4,9 @@ use http::Request;
 use serde_json::{Value, json};
 use xebec_api::gateway::protocol::PortProtocol;
 
-use crate::table::testing::{find, gateway, ingress, path, route, secret, services, set, world};
+use crate::table::testing::{
+    find, gateway, host_record, ingress, moved, path, route, secret, security, services, set, world,
+};
 use crate::table::{EntryPoint, Name, Table, World};
 
 /// `POST a.example/x?y=1 name:value`.
@@ -248,4 +250,50 @@ fn listeners_have_their_certificates_and_are_closed_without() {
     check(&table, EntryPoint::Http, &[("GET a.example/", "404")]);
     let told: Vec<String> = table.problems().iter().map(|one| format!("{}: {}", one.owner, one.message)).collect();
     assert_eq!(told, ["Gateway shop/web: there is no Secret shop/none"]);
+}
+
+#[test]
+fn a_match_that_is_not_understood_closes_what_it_may_be_for() {
+    let pattern = |value: &str| json!({"type": "RegularExpression", "name": "role", "value": value});
+    let rules = json!([
+        rule(json!([prefix("/")]), "a"),
+        rule(json!([{"path": pattern("/staff/(?!ping).*")}]), "b"),
+        rule(json!([{"headers": [pattern("(?!guest).*")]}]), "b"),
+    ]);
+    let table =
+        with(&[&gateway("web", "", &json!([http("all", 80, "")])), &[route("HTTPRoute", "one", "web", &[], &rules)]])
+            .table();
+    let cases =
+        [("GET a.example/x", "pod1"), ("GET a.example/staff/list", "500"), ("GET a.example/x role:admin", "500")];
+    check(&table, EntryPoint::Http, &cases);
+}
+
+#[test]
+fn the_host_of_a_refused_listener_is_not_served_by_a_wildcard() {
+    let mut guarded = http("admin", 80, "admin.example");
+    guarded["filters"] = json!({"requests": []});
+    let gateway = gateway("web", "", &json!([guarded, http("all", 80, "*.example")]));
+    let table = with(&[&gateway, &[route("HTTPRoute", "one", "web", &[], &json!([rule(json!([]), "a")]))]]).table();
+    check(&table, EntryPoint::Http, &[("GET a.example/", "pod1"), ("GET admin.example/", "404")]);
+}
+
+#[test]
+fn gateways_and_routes_do_not_take_hosts_of_other_namespaces() {
+    let login = json!([rule(json!([prefix("/login")]), "b")]);
+    let theirs = |hostname: &str| {
+        let mut objects = gateway("old", "1", &json!([http("web", 80, hostname)]));
+        objects[1] = moved(objects[1].clone(), "other");
+        objects.push(moved(route("HTTPRoute", "old", "old", &["a.example"], &login), "other"));
+        objects
+    };
+    let mut own = gateway("web", "2", &json!([http("web", 80, "a.example")]));
+    own.push(route("HTTPRoute", "web", "web", &[], &json!([rule(json!([]), "a")])));
+    let settings = |mode| [security("ingress-hosts", mode), host_record(&json!({"a.example": "shop"}), "")];
+    for hostname in ["a.example", "*.example", ""] {
+        let table = with(&[&theirs(hostname), &own, &settings("enforce")]).table();
+        check(&table, EntryPoint::Http, &[("GET a.example/login", "pod1")]);
+        assert!(table.problems().iter().any(|problem| problem.reason == "HostTaken"), "{hostname}");
+        let table = with(&[&theirs(hostname), &own, &settings("warn")]).table();
+        check(&table, EntryPoint::Http, &[("GET a.example/login", "500")]);
+    }
 }

@@ -4,29 +4,33 @@ use std::sync::Arc;
 
 use k8s_openapi::api::networking::v1::HTTPIngressPath;
 
-use super::Adding;
+use super::{Adding, text_of};
 use crate::table::route::{Canary, Route};
 
 impl Adding<'_> {
     /// Each path joins the rule that another Ingress has for it. All else that this one asks for is as the other says.
     pub(super) fn canary(&mut self) {
-        for rule in self.ingress.spec.rules.iter().flatten() {
-            let host = rule.host.as_deref().unwrap_or_default().to_ascii_lowercase();
-            for path in rule.http.iter().flat_map(|http| &http.paths) {
-                self.second(&host, path);
-            }
+        let ingress = self.ingress;
+        for (host, path) in ingress.paths(&self.routes.access) {
+            self.second(&host, path);
         }
     }
 
     fn second(&mut self, host: &str, path: &HTTPIngressPath) {
-        let text = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
+        let (text, options, ingress) = (text_of(path), self.options.clone(), self.ingress);
+        // Rules without a host have no owner who could share them.
+        let needs_same_namespace = host.is_empty() && self.routes.access.is_enforced();
         let is_exact = path.path_type == "Exact";
         let why = match self.first(host, text, is_exact) {
             None => "which no other Ingress has",
             Some(first) if first.canary.is_some() => "which has another canary already",
+            Some(first) if needs_same_namespace && first.owner.name.namespace != ingress.name.namespace => {
+                "which an Ingress of another namespace has"
+            }
+            // Only the first Ingress' guards are applied.
+            Some(first) if options.has_guard_beyond(&first.options) => "whose other Ingress lacks the canary's guard",
             Some(first) => {
                 let protocol = first.options.protocol;
-                let options = self.options.clone();
                 let canary = self.number(&path.backend, protocol).map(|backend| Canary { backend, options });
                 if let Some(first) = self.first(host, text, is_exact) {
                     first.canary = canary;

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use xebec_api::hosts::www_counterpart;
+
 use super::{Adding, Host, TlsClaim};
 use crate::table::annotations::{Options, Redirects};
 use crate::table::paths::PathRule;
@@ -11,27 +13,26 @@ use crate::table::world::Name;
 
 impl Adding<'_> {
     pub(super) fn names(&mut self) {
-        let hosts: Vec<String> =
-            self.ingress.spec.rules.iter().flatten().filter_map(|rule| rule.host.clone()).collect();
+        let (access, namespace) = (&self.routes.access, &self.ingress.name.namespace);
+        let rules = self.ingress.rules(access).into_iter();
+        let hosts: Vec<String> = rules.map(|(host, _)| host).filter(|host| !host.is_empty()).collect();
         let mut more = self.options.aliases.clone();
+        more.retain(|alias| access.permits(alias, namespace));
         if let Some(first) = hosts.first() {
-            for alias in &self.options.aliases {
-                self.routes.aliases.entry(alias.clone()).or_insert_with(|| first.to_ascii_lowercase());
+            for alias in &more {
+                self.routes.aliases.entry(alias.clone()).or_insert_with(|| first.clone());
             }
         }
         if self.options.has_www {
-            more.extend(hosts.iter().filter_map(|host| self.redirect(&host.to_ascii_lowercase())));
+            more.extend(hosts.iter().filter_map(|host| self.redirect(host)));
         }
         self.show_certificates(&more);
     }
 
     /// Sends those who ask for the other form of a host here. Gives that form.
     fn redirect(&mut self, host: &str) -> Option<String> {
-        let other = match host.strip_prefix("www.") {
-            Some(rest) => rest.to_owned(),
-            None => format!("www.{host}"),
-        };
-        if host.is_empty() || host.starts_with('*') || self.routes.hosts.contains_key(&other) {
+        let other = www_counterpart(host)?;
+        if self.routes.hosts.contains_key(&other) || !self.routes.access.permits(&other, &self.ingress.name.namespace) {
             return None;
         }
         let route = Route {

@@ -3,11 +3,11 @@
 use super::*;
 
 /// Annotations of ingress-nginx.
-fn annotations(pairs: &[(&str, &str)]) -> Value {
+pub(super) fn annotations(pairs: &[(&str, &str)]) -> Value {
     pairs.iter().map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), json!(value))).collect()
 }
 
-fn to(host: &str, paths: &[&str], service: &str) -> Value {
+pub(super) fn to(host: &str, paths: &[&str], service: &str) -> Value {
     let paths: Vec<Value> = paths.iter().map(|text| path("Prefix", text, service)).collect();
     rules(&[(host, json!(paths))])
 }
