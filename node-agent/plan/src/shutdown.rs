@@ -1,7 +1,8 @@
 //! How a node's pods end when its machine shuts down, as kubelet has it.
 //!
 //! At once nothing is sent to them any more. Then they end by their priority, the lowest first, and each group has a time of its own. A pod
-//! has its own grace period, but no longer than that.
+//! has its own grace period, but no longer than that. With configured periods pods end as Failed; by default they are only suspended
+//! (`pod/reboot.rs`).
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -13,6 +14,11 @@ use xebec_api::cel::parse_duration;
 
 use crate::eviction::rank::CRITICAL;
 use crate::moment::Moment;
+
+/// Without configured periods, a pod has its own grace period up to this. systemd forces a reboot that takes half an hour.
+const DEFAULT_PERIOD: Duration = Duration::from_secs(600);
+/// The same for critical pods, which end after the others.
+const DEFAULT_CRITICAL_PERIOD: Duration = Duration::from_secs(60);
 
 /// How far a pod is in the shutdown of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +66,13 @@ impl ShutdownPeriods {
         ShutdownPeriods([(0, whole.saturating_sub(critical)), (CRITICAL, critical)].into())
     }
 
-    /// All of them together; zero: a shutdown does not wait for pods.
+    /// The periods of a node whose operator has configured none; `None` if there are some, even of zero.
+    pub fn fallback(&self) -> Option<ShutdownPeriods> {
+        let whole = DEFAULT_PERIOD + DEFAULT_CRITICAL_PERIOD;
+        self.0.is_empty().then(|| ShutdownPeriods::new(whole, DEFAULT_CRITICAL_PERIOD))
+    }
+
+    /// All of them together.
     pub fn whole(&self) -> Duration {
         self.0.values().sum()
     }

@@ -6,6 +6,10 @@
 //!        └────────────── holds the shutdown up for as long as this agent keeps a lock ──────────────────────────────────┘
 //! ```
 //!
+//! That is for nodes with configured shutdown periods. On every node, and also without logind, the service manager stops the agent before
+//! the network; the daemon then calls [`Shutdown::before_exit`], which does the same. Without configured periods, pods are only suspended
+//! and run again after the reboot.
+//!
 //! Which pods end when is decided in `plan/src/shutdown.rs`.
 
 pub(crate) mod logind;
@@ -57,6 +61,7 @@ impl Default for Pauses {
 }
 
 /// Ends this node's pods.
+#[derive(Clone)]
 pub(crate) struct Shutdown {
     node: Arc<Node>,
     pods: Pods,
@@ -84,7 +89,7 @@ impl Shutdown {
             };
             let why = chain(&lost);
             if why != said {
-                tracing::warn!(error = why, "pods will not be ended in time when this machine shuts down");
+                tracing::warn!(error = why, "without logind, pods are ended only when a shutdown stops this service");
             }
             said = why;
             tokio::time::sleep(RETRY).await;
@@ -120,20 +125,37 @@ impl Shutdown {
         }
     }
 
+    /// Stops the pods because the agent is about to exit with its machine. Does nothing if the configured periods are zero, or if logind
+    /// has announced the shutdown and the pods have ended.
+    pub(crate) async fn before_exit(&self) {
+        let periods = &self.node.config.shutdown_periods;
+        let is_off = periods.whole().is_zero() && periods.fallback().is_none();
+        let is_announced = *self.node.shutting_down.borrow();
+        let is_done = is_announced && !self.pods.views().iter().any(|view| view.observed.borrow().any_running());
+        if !is_off && !is_done {
+            self.end_pods().await;
+        }
+    }
+
     async fn end_pods(&self) {
+        let configured = &self.node.config.shutdown_periods;
+        let (periods, order): (_, fn(Duration) -> Event) = match configured.fallback() {
+            Some(periods) => (periods, Event::NodeSuspends),
+            None => (configured.clone(), Event::NodeShutdown),
+        };
         tracing::info!("this machine shuts down: its pods end");
         self.node.shutting_down.send_replace(true);
         let desired: Vec<_> = self.pods.views().iter().map(|view| view.desired.borrow().clone()).collect();
         desired.iter().for_each(|pod| self.pods.order(&uid(pod), Event::NodeLeaves));
         tokio::time::sleep(self.pauses.endpoints).await;
-        for group in self.node.config.shutdown_periods.groups(desired.iter().map(|pod| (uid(pod), pod.spec()))) {
-            self.end(group).await;
+        for group in periods.groups(desired.iter().map(|pod| (uid(pod), pod.spec()))) {
+            self.end(group, order).await;
         }
         tokio::time::sleep(self.pauses.told).await;
     }
 
-    async fn end(&self, ShutdownGroup { pods, period }: ShutdownGroup) {
-        pods.iter().for_each(|uid| self.pods.order(uid, Event::NodeShutdown(period)));
+    async fn end(&self, ShutdownGroup { pods, period }: ShutdownGroup, order: fn(Duration) -> Event) {
+        pods.iter().for_each(|uid| self.pods.order(uid, order(period)));
         let ended = join_all(pods.iter().filter_map(|uid| self.pods.view(uid)).map(ended));
         if tokio::time::timeout(period + KILLED, ended).await.is_err() {
             tracing::warn!("some pods have not ended in time");
@@ -150,7 +172,7 @@ async fn ended(view: PodView) {
     let mut observed = view.observed;
     let has_ended = |observed: &Observed| {
         let is_over = observed.departure().is_some() || observed.sandbox == Preparation::Absent;
-        is_over && !observed.any_running()
+        (is_over || observed.suspension_due.is_some()) && !observed.any_running()
     };
     // An error says that the pod is forgotten.
     drop(observed.wait_for(has_ended).await);

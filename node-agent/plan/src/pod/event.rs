@@ -15,12 +15,13 @@ use super::observed::{
     StopStep,
 };
 use super::processes::{self, INIT};
+use super::reboot::{EndCause, LOST, REBOOTED};
 use super::stop;
 use crate::addresses::Addresses;
 use crate::moment::Moment;
 use crate::numa::NumaPlacements;
 use crate::probe::{ProbeKind, ProbeRun};
-use crate::restart::{pull_delay, retry_delay};
+use crate::restart::{BackOff, RestartPolicy, pull_delay, retry_delay};
 use crate::runtimes::PodRuntime;
 use crate::shutdown::Leaving;
 
@@ -43,6 +44,8 @@ pub enum Event {
     SandboxFailed(Problem),
     /// The sandbox has vanished, and with it whatever ran in it (the machine was restarted).
     SandboxLost,
+    /// The same, and it is known why: the machine has a new boot id.
+    NodeRebooted,
     /// Containers, sandbox and volumes are gone.
     Released,
     /// The masters have been told that nothing is left.
@@ -59,6 +62,8 @@ pub enum Event {
     NodeLeaves,
     /// The node shuts down, and the pod has so long to end.
     NodeShutdown(Duration),
+    /// The node shuts down, and the pod's containers have so long to end. They start again when the node is back.
+    NodeSuspends(Duration),
     /// The pod came when the node was shutting down already.
     Refused,
     /// The node has no place for the pod.
@@ -145,7 +150,8 @@ impl Observed {
                 (self.address, self.address_v6) = (Some(addresses.first), addresses.v6);
             }
             Event::SandboxFailed(problem) => fail(&mut self.sandbox, problem, now),
-            Event::SandboxLost => self.lose_sandbox(spec, now),
+            Event::SandboxLost => self.lose_sandbox(spec, LOST, now),
+            Event::NodeRebooted => self.lose_sandbox(spec, REBOOTED, now),
             Event::Released => {
                 (self.sandbox, self.volumes) = (Preparation::Absent, Preparation::Absent);
                 self.has_mounts = false;
@@ -160,8 +166,11 @@ impl Observed {
                 (self.eviction, self.eviction_due) = (Some(why), (!grace.is_zero()).then_some(until));
             }
             Event::NodeLeaves => self.shutdown = self.shutdown.or(Some(Leaving::Begun)),
-            Event::NodeShutdown(_) if self.is_finished(spec) => {}
-            Event::NodeShutdown(period) => {
+            Event::NodeShutdown(_) | Event::NodeSuspends(_) if self.is_finished(spec) => {}
+            Event::NodeSuspends(period) if RestartPolicy::of_pod(spec) != RestartPolicy::Never => {
+                self.suspend(now.after(period.min(stop::grace(spec))));
+            }
+            Event::NodeShutdown(period) | Event::NodeSuspends(period) => {
                 self.shutdown = Some(Leaving::Due(now.after(period.min(stop::grace(spec)))));
             }
             Event::Refused => self.shutdown = Some(Leaving::Refused),
@@ -172,16 +181,23 @@ impl Observed {
                 self.eviction_due = None;
                 self.containers.values_mut().for_each(ContainerRecord::begin_again);
             }
-            Event::Container(name, event) => {
-                let is_sandbox = name == INIT && self.has_runtime_sandbox();
-                let has_ended = matches!(event, ContainerEvent::Exited(_) | ContainerEvent::StartFailed(_));
-                if let Some(container) = container_of(spec, &name) {
-                    self.containers.entry(name).or_default().record(&container, event, now);
-                }
-                if is_sandbox && has_ended && self.sandbox == Preparation::Ready {
-                    self.renew_sandbox(spec, now);
-                }
+            Event::Container(name, event) => self.record_container(spec, &name, event, now),
+        }
+    }
+
+    fn record_container(&mut self, spec: &PodSpec, name: &str, event: ContainerEvent, now: Moment) {
+        let is_sandbox = name == INIT && self.has_runtime_sandbox();
+        let has_ended = matches!(event, ContainerEvent::Exited(_) | ContainerEvent::StartFailed(_));
+        let is_suspended = self.is_suspending(name);
+        if let Some(container) = container_of(spec, name) {
+            let record = self.containers.entry(name.to_owned()).or_default();
+            record.record(&container, event, now);
+            if is_suspended {
+                record.note_suspension(spec, name);
             }
+        }
+        if is_sandbox && has_ended && self.sandbox == Preparation::Ready {
+            self.renew_sandbox(spec, now);
         }
     }
 
@@ -189,6 +205,7 @@ impl Observed {
     pub fn adopted(&mut self) {
         // Nobody went on with it.
         self.shutdown = self.shutdown.filter(|shutdown| *shutdown != Leaving::Begun);
+        self.suspension_due = None;
         for record in self.containers.values_mut() {
             record.probes.values_mut().for_each(|run| run.in_flight = false);
             if let ContainerPhase::Running(running) = &mut record.phase {
@@ -197,11 +214,11 @@ impl Observed {
         }
     }
 
-    fn lose_sandbox(&mut self, spec: &PodSpec, now: Moment) {
+    fn lose_sandbox(&mut self, spec: &PodSpec, cause: EndCause, now: Moment) {
         (self.sandbox, self.volumes) = (Preparation::Absent, Preparation::Absent);
         let init: Vec<&str> = spec.init_containers.iter().flatten().map(|container| container.name.as_str()).collect();
         for (name, record) in &mut self.containers {
-            record.lose(now);
+            record.lose(cause, now);
             if init.contains(&name.as_str()) {
                 record.begin_again();
             }
@@ -385,13 +402,15 @@ impl ContainerRecord {
         self.phase = ContainerPhase::Exited(exit);
     }
 
-    fn lose(&mut self, now: Moment) {
+    /// Losing the sandbox is no crash, so the next instance starts without a back-off.
+    fn lose(&mut self, cause: EndCause, now: Moment) {
+        self.back_off = BackOff::default();
         if let Some(running) = self.running() {
             self.note_end(Exit {
                 id: running.id.clone(),
                 code: 137,
-                reason: "ContainerStatusUnknown".to_owned(),
-                message: "The container could not be located when the node came back.".to_owned(),
+                reason: cause.reason.to_owned(),
+                message: cause.message.to_owned(),
                 started_at: running.started_at,
                 finished_at: now,
             });

@@ -27,6 +27,9 @@ pub struct Plan {
 pub fn plan(desired: &Desired, observed: &Observed, now: Moment) -> Plan {
     let mut planner = Planner { desired, observed, now, plan: Plan::default() };
     match stage(desired, observed, now) {
+        Stage::Preparing | Stage::Initialising | Stage::Running if observed.suspension_due.is_some() => {
+            planner.stop(&StopCause::Evicted);
+        }
         Stage::Preparing => planner.prepare(),
         Stage::Initialising => planner.initialise(),
         Stage::Running => planner.run(),

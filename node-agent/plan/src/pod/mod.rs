@@ -23,6 +23,7 @@ pub mod lifecycle;
 pub mod observed;
 pub mod phase;
 pub mod processes;
+mod reboot;
 pub mod stage;
 pub mod status;
 pub mod stop;

@@ -61,6 +61,9 @@ pub struct Observed {
     /// How far the pod is in the shutdown of its node.
     #[serde(default)]
     pub shutdown: Option<Leaving>,
+    /// Set while its containers are stopped for a shutdown that the pod survives: when they are killed.
+    #[serde(default)]
+    pub suspension_due: Option<Moment>,
     /// What runs the containers; absent: the node's own runtime.
     #[serde(default)]
     pub runtime: Option<PodRuntime>,
@@ -111,7 +114,7 @@ pub struct ContainerRecord {
     /// What people are shown besides of the newest instance.
     #[serde(default)]
     pub shown: InstanceDetails,
-    /// Whether the newest instance was ended to make place for one of another image.
+    /// Whether the newest instance was ended by the node and is replaced whatever its exit code: for another image, or for a shutdown.
     #[serde(default)]
     pub makes_place: bool,
     /// The image of the next instance. Not kept: another agent process looks for it anew.
@@ -230,7 +233,7 @@ pub struct Exit {
     pub id: String,
     /// Its exit code; 128 and the signal's number if a signal ended it.
     pub code: i32,
-    /// `Completed`, `Error`, `OOMKilled`, `StartError` or `ContainerStatusUnknown`.
+    /// `Completed`, `Error`, `OOMKilled`, `StartError`, `ContainerStatusUnknown`, `NodeShutdown` or `NodeRebooted`.
     pub reason: String,
     /// The termination message.
     pub message: String,

@@ -31,7 +31,7 @@ pub fn status(
     let spec = desired.spec();
     let phase = phase(desired, observed, now);
     let goes_on = matches!(stage(desired, observed, now), Stage::Preparing | Stage::Initialising | Stage::Running);
-    let view = View { desired, observed, goes_on };
+    let view = View { desired, observed, goes_on: goes_on && observed.suspension_due.is_none() };
     let init = spec.init_containers.iter().flatten();
     let init = init.map(|container| view.container(container, RestartPolicy::of_init_container(spec, container)));
     let main = spec.containers.iter();

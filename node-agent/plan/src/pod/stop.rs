@@ -103,7 +103,7 @@ pub fn pod_deadline(desired: &Desired, observed: &Observed, cause: &StopCause, n
     };
     let of_shutdown = match observed.shutdown {
         Some(Leaving::Due(latest)) => Some(latest),
-        _ => None,
+        _ => observed.suspension_due,
     };
     Some(of_shutdown.into_iter().chain(observed.eviction_due).fold(deadline, Moment::min))
 }

@@ -8,7 +8,9 @@ use serde_json::json;
 use tokio::sync::{mpsc, watch};
 use xebec_node_plan::pod::observed::Observed;
 
+use super::double::NamedTokens;
 use super::stage::{Stage, pod};
+use crate::config::AgentConfig;
 use crate::containerd::fake::FakeRuntime;
 use crate::shutdown::logind::LogindError;
 use crate::shutdown::{Machine, Pauses, Shutdown};
@@ -86,4 +88,36 @@ async fn a_machine_goes_on_when_its_pods_have_ended_the_most_important_last() {
     drop(announce);
     assert!(matches!(following.await.unwrap(), LogindError::Gone));
     stage.close().await;
+}
+
+#[tokio::test]
+async fn by_default_pods_are_stopped_with_the_machine_and_start_again_with_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = async |runtime: Arc<FakeRuntime>| {
+        let config = Stage::config(directory.path(), "xebec-fake");
+        let config = AgentConfig { shutdown_periods: AgentConfig::default().shutdown_periods, ..config };
+        Stage::open_as(config, runtime, Arc::new(NamedTokens)).await
+    };
+    let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
+    let mut stage = open(runtime.clone()).await;
+    for (name, priority) in [("dns", 2_000_000_000), ("shop", 0)] {
+        stage.assign(&pod(name, &spec(name, priority))).await;
+        stage.until(name, "it runs", Observed::any_running).await;
+    }
+    let pauses = Pauses { endpoints: Duration::ZERO, told: Duration::ZERO };
+    Shutdown::new(stage.node.clone(), stage.pods.clone(), pauses).before_exit().await;
+    let signals: Vec<String> = runtime.log().into_iter().filter(|line| line.starts_with("signal")).collect();
+    assert_eq!(signals, ["signal 15 shop", "signal 15 dns"]);
+    assert_eq!(stage.status("shop").phase.as_deref(), Some("Running"));
+    stage.close().await;
+
+    // An orderly reboot, then a power failure.
+    for (starts, reason) in [(2, "NodeShutdown"), (3, "NodeRebooted")] {
+        std::fs::write(directory.path().join("boot-id.json"), "\"an earlier boot\"").unwrap();
+        let stage = open(Arc::new(FakeRuntime::new(&["busybox"]))).await;
+        let observed =
+            stage.until("shop", "it runs again", |observed| observed.container("shop").starts == starts).await;
+        assert_eq!(observed.container("shop").last.as_ref().unwrap().reason, reason);
+        stage.close().await;
+    }
 }

@@ -69,3 +69,46 @@ fn a_pod_of_the_node_itself_runs_again_after_the_shutdown() {
     story.check(&["volumes", "sandbox", "start a 1"]);
     assert_eq!(told(&story), ("Running".into(), String::new()));
 }
+
+#[test]
+fn a_suspended_pod_gets_its_grace_period_and_runs_again_after_the_reboot() {
+    for policy in ["Always", "OnFailure"] {
+        let spec = json!({"restartPolicy": policy, "terminationGracePeriodSeconds": 45, "containers": [{"name": "a"}]});
+        let mut story = Story::new(spec);
+        story.check(&["volumes", "sandbox", "start a 0"]);
+        story.happen(Event::NodeSuspends(Duration::from_secs(600)));
+        assert!(!is_ready(&story));
+        assert_eq!(story.check(&["term a: evicted"]), Some(45));
+        story.exit("a", 0);
+        story.check(&[]);
+        assert!(story.status().starts_with("Running a=NodeShutdown/0"), "{}", story.status());
+        story.observed.adopted();
+        story.happen(Event::NodeRebooted);
+        story.check(&["volumes", "sandbox", "start a 1"]);
+        let last = story.observed.container("a").last.clone().unwrap();
+        assert_eq!((last.code, last.reason.as_str(), is_ready(&story)), (0, "NodeShutdown", true));
+    }
+}
+
+#[test]
+fn a_pod_that_never_restarts_fails_at_shutdown_even_if_it_exits_with_zero() {
+    let mut story = Story::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
+    story.check(&["volumes", "sandbox", "start a 0"]);
+    story.happen(Event::NodeSuspends(Duration::from_secs(600)));
+    story.check(&["term a: evicted"]);
+    story.exit("a", 0);
+    story.check(&["release"]);
+    assert_eq!(told(&story), ("Failed".into(), "Terminated".into()));
+}
+
+#[test]
+fn repeated_power_failures_are_no_crash_loop() {
+    let mut story = Story::new(json!({"containers": [{"name": "a"}]}));
+    story.check(&["volumes", "sandbox", "start a 0"]);
+    for attempt in 1..=3 {
+        story.wait(30);
+        story.happen(Event::NodeRebooted);
+        assert!(story.status().starts_with("Running a=NodeRebooted/"), "{}", story.status());
+        story.check(&["volumes", "sandbox", &format!("start a {attempt}")]);
+    }
+}
