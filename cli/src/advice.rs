@@ -85,6 +85,9 @@ const GONE: &str =
 const NO_TEXT: &str = "expected a string";
 
 fn advice(error: &anyhow::Error) -> Option<String> {
+    if let Some(advice) = crate::install::hint(error) {
+        return Some(advice);
+    }
     if let Some(unknown) = find::<UnknownKind>(error) {
         return Some(unknown.advice.clone());
     }

@@ -4,6 +4,7 @@
 //! args      what was typed            settings   flags > environment > file > default
 //! daemon    server, agent, dev        kubeconfig where the cluster is and who we are
 //! install   a service of a daemon     uninstall  takes all of it away again
+//! check     whether this machine can run a daemon
 //! verbs     one file a client verb    client     one gRPC channel, errors with advice
 //! kustomize objects of a folder       print      tables, JSON, YAML, names
 //! complete  words for the shell       kuberc     aliases and defaults of commands
@@ -13,6 +14,7 @@
 
 mod advice;
 mod args;
+mod check;
 mod client;
 mod complete;
 mod content;
@@ -119,7 +121,7 @@ fn promises(command: &Command) -> bool {
 
 fn tell(error: &anyhow::Error) {
     match error.downcast_ref::<verbs::ReportedFailures>() {
-        None => print::note(&advice::explain(error)),
+        None => print::note(&daemon::log::fatal(&advice::explain(error))),
         Some(verbs::ReportedFailures(Some(count))) => print::note(count),
         Some(verbs::ReportedFailures(None)) => {}
     }
@@ -185,6 +187,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 
 async fn on_machine(command: MachineCommand) -> anyhow::Result<ExitCode> {
     let done = match command {
+        MachineCommand::Check(arguments) => return check::run(&arguments).await,
         MachineCommand::Install(command) => install::run(command).await,
         MachineCommand::Uninstall(arguments) => uninstall::run(&arguments).await,
         MachineCommand::Image(command) => verbs::image::run(command).await,

@@ -35,6 +35,8 @@ use crate::csi::{Csi, CsiError};
 use crate::devices::{self, Registrar};
 use crate::dns::standby::{self, Inherited};
 use crate::eviction::Evictor;
+use crate::facts::host_check::HostMonitor;
+use crate::facts::retry_timeouts;
 use crate::facts::{
     Health, RuntimeHealth, UsageMeter, VolumeMeter, conditions, encryption_condition, network_condition, node_images,
     node_object, node_size, shared_images,
@@ -108,6 +110,7 @@ impl From<SaveError> for AgentError {
 pub struct Agent {
     supervisor: Option<Supervisor>,
     pods: Pods,
+    machine: Shutdown,
     stop: CancellationToken,
     tasks: Vec<JoinHandle<()>>,
     /// Sessions end and the network stays when these are dropped.
@@ -134,15 +137,19 @@ impl Agent {
         Box::pin(Self::begin(config, ending))
     }
 
-    async fn begin(config: AgentConfig, ending: BoxFuture<'static, ()>) -> Result<Option<Agent>, AgentError> {
+    async fn begin(config: AgentConfig, mut ending: BoxFuture<'static, ()>) -> Result<Option<Agent>, AgentError> {
         prepare(&config)?;
         if let Err(error) = config.registries.check() {
             tracing::warn!(error = chain(&error), "no image can be fetched until this is mended");
         }
-        let supervisor = start_containerd(&config).await?;
+        let host = HostMonitor::start(&config);
+        let supervisor = tokio::select! {
+            supervisor = start_containerd(&config) => supervisor?,
+            () = &mut ending => return Ok(None),
+        };
         let own = supervisor.as_ref().map(Supervisor::address);
         let joined = tokio::select! {
-            joined = Self::join(config, own) => joined.map(Some),
+            joined = Self::join(config, own, host) => joined.map(Some),
             () = ending => Ok(None),
         };
         if let Ok(Some(agent)) = joined {
@@ -155,9 +162,9 @@ impl Agent {
         joined
     }
 
-    async fn join(config: AgentConfig, own: Option<PathBuf>) -> Result<Agent, AgentError> {
+    async fn join(config: AgentConfig, own: Option<PathBuf>, mut host: HostMonitor) -> Result<Agent, AgentError> {
         let runtime = connect(&config, own).await?;
-        let version = runtime.version().await?;
+        let version = retry_timeouts(|| runtime.version()).await?;
         let images = ImageDirectory::new(Layout::new(&config.data_dir).images(), runtime.clone());
         let membership = Membership::establish(&link_config(&config)).await?;
         let family = membership.cluster.first_family();
@@ -166,6 +173,7 @@ impl Agent {
         let port = kubelet_port.as_ref().map(|_| config.kubelet_port);
         let size = node_size(&config.data_dir);
         let link = Link::start(membership, &node_object(&config, size, &version, runtime.handlers(), port));
+        host.wait_for_nftables(&link.uplink).await;
         let network = network_config(&config, &link);
         // Before the health check port opens: the standby gives way to an agent that has not asked for its sockets.
         let inherited = Inherited::take(&config.data_dir).await;
@@ -190,24 +198,31 @@ impl Agent {
         let evictor = Evictor::new(node.clone(), pods.clone(), reclaimer.clone());
         let (stop, volumes, imported) = (CancellationToken::new(), VolumeMeter::default(), images.generation());
         let meter = UsageMeter::new(node.clone(), volumes.clone());
+        let machine = Shutdown::new(node.clone(), pods.clone(), Pauses::default());
         let tasks = vec![
             tokio::spawn(name_server.run(network.v6(), stop.clone())),
             tokio::spawn(images.run(stop.clone())),
             tokio::spawn(plugins::watch(node.clone())),
             tokio::spawn(acknowledge::run(node.clone(), pods.clone(), stop.clone())),
             tokio::spawn(pods.clone().run(link.work)),
-            tokio::spawn(watch_health(node.clone(), pods.clone(), meter, evictor.pressures(), stop.clone())),
+            tokio::spawn(watch_health(node.clone(), pods.clone(), meter, evictor.pressures(), host, stop.clone())),
             tokio::spawn(volumes.run(node.clone(), pods.clone(), stop.clone())),
             tokio::spawn(evictor.run(stop.clone())),
             tokio::spawn(reclaimer.run(stop.clone())),
             tokio::spawn(device_plugins.serve(stop.clone())),
             tokio::spawn(pod_resources::serve(node.clone(), pods.clone(), stop.clone())),
-            tokio::spawn(Shutdown::new(node.clone(), pods.clone(), Pauses::default()).run(stop.clone())),
+            tokio::spawn(machine.clone().run(stop.clone())),
             tokio::spawn(StaticPods::new(node.clone(), pods.clone()).run(stop.clone())),
             tokio::spawn(kubelet_port::run(kubelet_port, node.clone(), link.anonymous, shared, stop.clone())),
             tokio::spawn(list_images(node, imported, shared_at, stop.clone())),
         ];
-        Ok(Agent { supervisor: None, pods, stop, tasks, _link: link.guard, _network: network })
+        Ok(Agent { supervisor: None, pods, machine, stop, tasks, _link: link.guard, _network: network })
+    }
+
+    /// Stops all containers with their grace period, because the machine shuts down. Call [`Agent::shutdown`] afterwards.
+    #[inline(never)]
+    pub fn stop_pods(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.machine.before_exit())
     }
 
     /// Ends the agent. Pods go on.
@@ -253,7 +268,7 @@ async fn start_containerd(config: &AgentConfig) -> Result<Option<Supervisor>, Ag
 async fn connect(config: &AgentConfig, own: Option<PathBuf>) -> Result<Arc<dyn Runtime>, AgentError> {
     let settings = Settings::within(&Layout::new(&config.data_dir), config.runtime.clone());
     let address = config.containerd_address.clone().or(own).expect("one of the two");
-    Ok(Arc::new(Containerd::connect(&address, settings).await?))
+    Ok(Arc::new(retry_timeouts(|| Containerd::connect(&address, settings.clone())).await?))
 }
 
 fn link_config(config: &AgentConfig) -> LinkConfig {
@@ -328,6 +343,7 @@ async fn watch_health(
     pods: Pods,
     mut meter: UsageMeter,
     pressures: watch::Receiver<Pressures>,
+    host: HostMonitor,
     stop: CancellationToken,
 ) {
     let (mut last, mut round): (Vec<NodeCondition>, u32) = (Vec::new(), 0);
@@ -350,6 +366,7 @@ async fn watch_health(
         let has_runtime = runtime.note(answer.is_ok(), Instant::now());
         let health = Health { shutting_down, ..Health::new(has_runtime, network, &pressures.borrow()) };
         let mut current = conditions(health, &last, now());
+        host.apply(&mut current, &last, now());
         if blocked.has_changed().unwrap_or(false)
             && let Some(why) = &*blocked.borrow_and_update()
         {

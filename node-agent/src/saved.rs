@@ -12,7 +12,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The files that are saved in a data directory. Whoever takes an agent off a machine looks here.
-pub const SAVED_FILES: [&str; 8] = [
+pub const SAVED_FILES: [&str; 9] = [
+    "boot-id.json",
     "device-claims.json",
     "device-plugins.json",
     "host-ports.json",

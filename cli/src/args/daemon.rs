@@ -131,6 +131,9 @@ pub(crate) struct ServerArguments {
     /// Where the admin kubeconfig is copied to, unless one of others is there. Changes in it stay [default: only in the data directory]
     #[arg(long, env = "XEBEC_WRITE_KUBECONFIG", value_name = "FILE")]
     pub(crate) write_kubeconfig: Option<PathBuf>,
+    /// Permissions of that copy, such as 0644. Whoever can read it is the cluster's administrator [default: 0600]
+    #[arg(long, env = "XEBEC_WRITE_KUBECONFIG_MODE", value_name = "MODE")]
+    pub(crate) write_kubeconfig_mode: Option<super::FileMode>,
 }
 
 /// Of `agent`.
@@ -289,7 +292,7 @@ pub(crate) struct AgentArguments {
     /// How long a node shows that it was short of something, and gets no new pods [default: 5m]
     #[arg(long, env = "XEBEC_EVICTION_PRESSURE_TRANSITION_PERIOD", value_name = "TIME")]
     pub(crate) eviction_pressure_transition_period: Option<Span>,
-    /// How long a shutdown of the machine waits for pods to end; needs systemd-logind [default: 0s, not at all]
+    /// How long a shutdown of the machine waits for pods, which then end as Failed; 0s: not at all [default: each pod has its own grace period, and runs again after the reboot]
     #[arg(long, env = "XEBEC_SHUTDOWN_GRACE_PERIOD", value_name = "TIME")]
     pub(crate) shutdown_grace_period: Option<Span>,
     /// The part of it that is for critical pods, which end last [default: 0s]

@@ -14,6 +14,7 @@ mod debug;
 mod discovery;
 #[cfg(test)]
 mod documented;
+mod file_mode;
 mod format;
 mod image;
 mod install;
@@ -63,9 +64,12 @@ pub(crate) use debug::{DebugArguments, KeepOptions, Profile};
 pub(crate) use discovery::{
     ApiResourcesArguments, ClusterInfoArguments, ClusterInfoCommand, DumpArguments, ExplainArguments, ResourceOrder,
 };
+pub(crate) use file_mode::FileMode;
 pub(crate) use format::{Column, Format};
 pub(crate) use image::{ImageCommand, NodeLocation};
-pub(crate) use install::{InstallCommand, InstallOptions, MachineCommand, ManArguments, UninstallArguments};
+pub(crate) use install::{
+    CheckArguments, CheckOutput, InstallCommand, InstallOptions, MachineCommand, ManArguments, UninstallArguments,
+};
 pub(crate) use kustomize::{KustomizeArguments, LoadRestrictor};
 pub(crate) use mistakes::explain;
 pub(crate) use nodes::{DrainArguments, Nodes, TaintArguments};

@@ -6,14 +6,16 @@
 
 use std::convert::Infallible;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use crate::args::{FileMode, ServerArguments};
 use crate::kubeconfig::{self, EntryKind, KubeconfigError, Sources};
+use crate::settings::SettingsError;
 use crate::{text, yaml};
 
 /// So soon the copy has the certificate that somebody has had renewed.
@@ -33,6 +35,18 @@ pub(super) struct AdminCopy {
     to: PathBuf,
     record: PathBuf,
     copied: Option<String>,
+    mode: Option<FileMode>,
+}
+
+/// Refuses a mode for a copy that is not made.
+pub(super) fn check_mode(settings: &ServerArguments) -> Result<(), SettingsError> {
+    if settings.write_kubeconfig_mode.is_some() && settings.write_kubeconfig.is_none() {
+        return Err(SettingsError::Missing {
+            flag: "write-kubeconfig",
+            why: "--write-kubeconfig-mode is for that file",
+        });
+    }
+    Ok(())
 }
 
 /// What becomes of a copy.
@@ -51,7 +65,12 @@ impl AdminCopy {
         let (own, record) = (data_dir.join(OWN), data_dir.join(COPIED));
         // Earlier releases kept no record, and copied it at every start.
         let copied = text::read(&record).or_else(|_| text::read(&own)).ok();
-        AdminCopy { own, to, record, copied }
+        AdminCopy { own, to, record, copied, mode: None }
+    }
+
+    /// The same with these permissions. Without any, a new copy has 0600 and an old one keeps its own.
+    pub(super) fn with_mode(self, mode: Option<FileMode>) -> AdminCopy {
+        AdminCopy { mode, ..self }
     }
 
     /// Brings over what has changed.
@@ -61,7 +80,12 @@ impl AdminCopy {
             write(&own, &self.record)?;
             self.copied = Some(own);
         }
-        Ok(())
+        // The credentials of other clusters are not ours to share.
+        match self.mode.filter(|_| self.to.is_file() && !has_other_clusters(&self.to)) {
+            Some(FileMode(mode)) => std::fs::set_permissions(&self.to, std::fs::Permissions::from_mode(mode))
+                .with_context(|| format!("set the permissions of {}", self.to.display())),
+            None => Ok(()),
+        }
     }
 
     /// Does so whenever the master's own is another.
@@ -100,12 +124,20 @@ fn bring(own: &str, before: Option<&str>, to: &Path) -> Result<bool> {
     }
 }
 
+/// Whether somebody has added other clusters to a copy.
+pub(crate) fn has_other_clusters(copy: &Path) -> bool {
+    names_others(&yaml::one(&text::read(copy).unwrap_or_default()).unwrap_or_default())
+}
+
+fn names_others(config: &Value) -> bool {
+    config["clusters"].as_array().into_iter().flatten().any(|cluster| cluster["name"] != CLUSTER)
+}
+
 fn way(there: &Value, before: &Value) -> CopyAction {
-    let has_others = there["clusters"].as_array().into_iter().flatten().any(|cluster| cluster["name"] != CLUSTER);
     if holds(there, before) {
         return if there == before { CopyAction::Replace } else { CopyAction::Renew };
     }
-    if has_others { CopyAction::Leave } else { CopyAction::Replace }
+    if names_others(there) { CopyAction::Leave } else { CopyAction::Replace }
 }
 
 /// Whether a certificate or a key is there that was copied. Addresses and names are the same in other clusters.
@@ -225,5 +257,20 @@ mod tests {
         start("dHJp").renew().expect("copied");
         let text = std::fs::read_to_string(&to).expect("it is there");
         assert!(text.contains("current-context: mine") && text.contains("dHJp"), "{text}");
+    }
+
+    #[test]
+    fn only_the_copy_gets_the_mode_and_only_while_it_has_no_other_clusters() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (data_dir, to) = (folder.path(), folder.path().join("copy"));
+        std::fs::write(data_dir.join(OWN), own("https://m1:6443", "b25l")).expect("written");
+        let renew =
+            |mode| AdminCopy::new(data_dir, to.clone()).with_mode(Some(FileMode(mode))).renew().expect("copied");
+        let mode = |path: &Path| path.metadata().expect("it is there").permissions().mode() & 0o777;
+        renew(0o640);
+        assert_eq!((mode(&to), mode(&data_dir.join(COPIED))), (0o640, 0o600));
+        std::fs::write(&to, "clusters: [{name: work, cluster: {}}]").expect("written");
+        renew(0o644);
+        assert_eq!(mode(&to), 0o640);
     }
 }

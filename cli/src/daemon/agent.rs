@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tokio::sync::Notify;
 use xebec_api::Quantity;
 use xebec_api::family::Family;
@@ -21,7 +21,7 @@ use xebec_node_agent::{
 
 use super::address_change::{self, DetectedAddresses};
 use super::signals::Signals;
-use super::{host, kubelet_options, log, notify};
+use super::{host, kubelet_options, log, machine_state, notify};
 use crate::args::{AgentArguments, RegistryArguments, Span};
 use crate::install::{self, Root};
 use crate::settings::{self, SettingsError};
@@ -31,7 +31,7 @@ pub(crate) const DATA_DIR: &str = "/var/lib/xebec/agent";
 /// As the manifests of storage drivers and device plugins have it.
 pub(super) const KUBELET_DIR: &str = "/var/lib/kubelet";
 
-/// Runs until asked to end, be it while it starts. The node's pods go on without it.
+/// Runs until asked to end, be it while it starts. The node's pods go on without it, unless the machine shuts down.
 pub(crate) async fn run(arguments: AgentArguments) -> Result<()> {
     log::start()?;
     let signals = Signals::catch()?;
@@ -40,6 +40,7 @@ pub(crate) async fn run(arguments: AgentArguments) -> Result<()> {
     let is_address_named = settings.node_address.is_some();
     let config = config(settings)?;
     let addresses = DetectedAddresses::of(&config, is_address_named);
+    ensure!(nix::unistd::geteuid().is_root(), "an agent runs containers, which needs root: use sudo");
     let asked = Arc::new(Notify::new());
     let (asking, ending) = (asked.clone(), asked.clone());
     tokio::spawn(async move {
@@ -53,6 +54,12 @@ pub(crate) async fn run(arguments: AgentArguments) -> Result<()> {
             () = asked.notified() => false,
             () = addresses.replaced() => true,
         };
+        if machine_state::is_shutting_down().await {
+            tokio::select! {
+                () = agent.stop_pods() => {}
+                never = notify::extend_timeout() => match never {},
+            }
+        }
         agent.shutdown().await;
         if has_moved {
             return address_change::restart();
@@ -67,7 +74,7 @@ pub(crate) fn check(settings: AgentArguments) -> Result<()> {
 }
 
 /// The configuration that `settings` mean; what they leave open has its default here or in `AgentConfig`.
-fn config(settings: AgentArguments) -> Result<AgentConfig> {
+pub(crate) fn config(settings: AgentArguments) -> Result<AgentConfig> {
     let (defaults, eviction, shutdown_periods) =
         (AgentConfig::default(), eviction(&settings)?, shutdown_periods(&settings)?);
     let (image_rules, cpu_options) = (kubelet_options::image_rules(&settings)?, kubelet_options::cpus(&settings)?);
@@ -325,6 +332,7 @@ fn shutdown_periods(settings: &AgentArguments) -> Result<ShutdownPeriods, Settin
     let (whole, critical) = (settings.shutdown_grace_period, settings.shutdown_grace_period_critical_pods);
     let flag = "shutdown-grace-period-by-pod-priority";
     match settings.shutdown_grace_period_by_pod_priority.as_deref() {
+        None if whole.or(critical).is_none() => Ok(ShutdownPeriods::default()),
         None => shutdown_grace(whole, critical),
         Some(text) if whole.or(critical).is_none() => {
             settings::parse(flag, text, "a list of priorities and times, such as 0=60s,100000=10s")
@@ -511,7 +519,8 @@ mod tests {
             shutdown_periods(&settings).map_err(|error| error.to_string())
         };
         let seconds = Duration::from_secs;
-        assert_eq!(read(None, None, None).map(|periods| periods.whole()), Ok(Duration::ZERO));
+        let is_default = |whole| read(whole, None, None).map(|periods| periods.fallback().is_some());
+        assert_eq!([is_default(None), is_default(Some("0s"))], [Ok(true), Ok(false)]);
         assert_eq!(read(Some("30s"), Some("10s"), None), Ok(ShutdownPeriods::new(seconds(30), seconds(10))));
         assert!(read(None, Some("10s"), None).is_err_and(|error| error.contains("critical-pods")));
         assert!(read(Some("10ms"), None, None).is_err());

@@ -12,10 +12,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use xebec_api::family::{Cidrs, Family};
 use xebec_control_plane::cluster::snapshots::SnapshotConfig;
 use xebec_control_plane::server::{Master, ServerConfig};
+use xebec_node_agent::containerd::uninstall::remove_profile;
+use xebec_node_agent::facts::host_check;
 use xebec_node_agent::uninstall::end_pods;
 use xebec_node_agent::{Agent, AgentConfig, EvictionOptions, EvictionRules};
 use xebec_proto::v1::{CreateTokenRequest, Role};
@@ -24,20 +27,22 @@ use super::agent::{KUBELET_DIR, parallel_pulls, registries};
 use super::signals::Signals;
 use super::{host, log};
 use crate::args::{Connection, DevArguments, Owner, Span};
-use crate::client::Session;
+use crate::check::Checks;
+use crate::client::{Kinds, Session};
 use crate::manifest::{self, Manifest};
 use crate::print::{self, Screen};
 use crate::verbs::logs;
 use crate::verbs::up::{self, UpRequest};
 use crate::{advice, settings};
 
-/// Long enough for the agent of this same process to join.
-const TOKEN_SECONDS: u64 = 300;
+/// Long enough for the agent of this same process to join, on a slow machine too.
+const TOKEN_SECONDS: u64 = 3600;
 /// For one request to the master of this same process.
-const REQUEST: Duration = Duration::from_secs(30);
+const REQUEST: Duration = Duration::from_secs(300);
+/// Manifests are applied after so long even if the node is not Ready; their pods then show why they wait.
+const NODE_TIMEOUT: Duration = Duration::from_secs(300);
+const NODE_POLL: Duration = Duration::from_millis(100);
 
-/// What takes longer to be ready, such as a large image, is no longer looked at.
-const PATIENCE: Duration = Duration::from_secs(300);
 /// That of `xebec apply`, so that both own the same fields.
 const FIELD_MANAGER: &str = "xebec";
 
@@ -48,6 +53,7 @@ const ROOM: &str = "nodefs.available<1Gi,nodefs.inodesFree<1%";
 pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> Result<()> {
     // A mistake in a file is told before anything starts.
     let manifests = if arguments.files.files.is_empty() { Vec::new() } else { manifest::read_all(&arguments.files)? };
+    ensure!(nix::unistd::geteuid().is_root(), "`xebec dev` runs containers, which needs root: sudo xebec dev");
     let screen = Screen::default();
     if manifests.is_empty() && !arguments.logs {
         log::start()?
@@ -61,6 +67,10 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
     let node = node(&arguments, &data_dir, listen, address)?;
     alone::check(&node)?;
     let server = server(&data_dir, listen, address);
+    let mut checks = Checks::default();
+    checks.listeners(&server, "dev");
+    checks.node(&node, &host_check::own_path(), "dev").await;
+    checks.require().await?;
     let pods = server.cluster_cidr;
     let master = Master::start(server).await.context("start the master")?;
     let kubeconfig = master.admin_kubeconfig();
@@ -108,11 +118,15 @@ async fn attend(
 ) -> Infallible {
     // Whatever others have changed since the last time: here the files are right.
     let owner = Owner { field_manager: FIELD_MANAGER.to_owned(), force_conflicts: true };
-    let upcoming = UpRequest { manifests, owner, patience: Some(PATIENCE) };
+    let upcoming = UpRequest { manifests, owner, patience: None };
     let bring_up = async {
-        if !manifests.is_empty()
-            && let Err(error) = up::bring_up(connection, &upcoming, screen).await
-        {
+        if manifests.is_empty() {
+            return;
+        }
+        if let Ok(Err(error)) = tokio::time::timeout(NODE_TIMEOUT, node_is_ready(connection)).await {
+            tracing::debug!(error = format!("{error:#}"), "the node is not waited for");
+        }
+        if let Err(error) = up::bring_up(connection, &upcoming, screen).await {
             screen.settle();
             screen.say(&advice::explain(&error));
         }
@@ -128,6 +142,25 @@ async fn attend(
     tokio::join!(publish::run(connection, node, screen), bring_up, show_logs).0
 }
 
+/// Waits until the node takes pods. Those that came earlier would be shown as unschedulable on a healthy start.
+async fn node_is_ready(connection: &Connection) -> Result<()> {
+    let session = Session::open(connection).await?;
+    let target = session.target(Kinds::fetch(&session).await?.find("nodes")?, None, &host::name()?);
+    while !session.find(target.clone()).await?.as_ref().is_some_and(takes_pods) {
+        tokio::time::sleep(NODE_POLL).await;
+    }
+    Ok(())
+}
+
+fn takes_pods(node: &Value) -> bool {
+    let any = |list: &Value, wanted: fn(&Value) -> bool| list.as_array().is_some_and(|list| list.iter().any(wanted));
+    let is_ready = any(&node["status"]["conditions"], |one| one["type"] == "Ready" && one["status"] == "True");
+    let is_tainted = any(&node["spec"]["taints"], |taint| {
+        matches!(taint["key"].as_str(), Some("node.kubernetes.io/not-ready" | "node.kubernetes.io/unreachable"))
+    });
+    is_ready && !is_tainted
+}
+
 /// When master and agent have ended.
 async fn leave(node: &AgentConfig, data_dir: &Path, keep: bool) -> Result<()> {
     let again = format!("`xebec dev --data-dir {}`", data_dir.display());
@@ -139,6 +172,10 @@ async fn leave(node: &AgentConfig, data_dir: &Path, keep: bool) -> Result<()> {
     }
     print::note("Ending the pods…");
     end_pods(node).await.context("end the pods")?;
+    // Nodes that share a machine share the profile.
+    if node.root_cgroup == AgentConfig::default().root_cgroup {
+        remove_profile();
+    }
     print::note(&format!("Nothing runs any more. {again} starts the same pods again, with the data of their volumes."));
     Ok(())
 }
@@ -225,5 +262,17 @@ mod tests {
         };
         assert_eq!(cluster("192.0.2.1"), ["10.42.0.0/16", "10.43.0.0/16"]);
         assert_eq!(cluster("2001:db8::1"), ["fd00:42::/56", "fd00:43::/112"]);
+    }
+
+    #[test]
+    fn manifests_wait_until_the_node_is_ready_and_its_taint_is_gone() {
+        let node = |ready: &str, taint: &str| {
+            let conditions = [serde_json::json!({"type": "Ready", "status": ready})];
+            takes_pods(&serde_json::json!({"spec": {"taints": [{"key": taint}]}, "status": {"conditions": conditions}}))
+        };
+        assert_eq!(
+            [node("False", "a"), node("True", "node.kubernetes.io/not-ready"), node("True", "a")],
+            [false, false, true]
+        );
     }
 }

@@ -30,9 +30,9 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
     let signals = Signals::catch()?;
     let file = arguments.config.as_deref().map(|named| install::file_of_unit(&Root::new(None), named));
     let settings = settings::resolve(&arguments, file.as_deref())?;
-    let to = settings.write_kubeconfig.clone();
+    let (to, mode) = (settings.write_kubeconfig.clone(), settings.write_kubeconfig_mode);
     let config = config(settings)?;
-    let mut copy = to.map(|to| AdminCopy::new(&config.data_dir, to));
+    let mut copy = to.map(|to| AdminCopy::new(&config.data_dir, to).with_mode(mode));
     let mut asked_to_end = pin!(signals.wait());
     loop {
         let master = Master::start(config.clone()).await.context("start the master")?;
@@ -59,7 +59,8 @@ pub(crate) fn check(settings: ServerArguments) -> Result<()> {
 }
 
 /// The configuration that `settings` mean; what they leave open has its default here or in `ServerConfig`.
-fn config(settings: ServerArguments) -> Result<ServerConfig> {
+pub(crate) fn config(settings: ServerArguments) -> Result<ServerConfig> {
+    super::admin::check_mode(&settings)?;
     let defaults = ServerConfig::default();
     let listen = |flag, value: Option<&str>, default| {
         value.map_or(Ok(default), |text| settings::parse(flag, text, "ADDRESS:PORT, for example 0.0.0.0:6443"))

@@ -10,7 +10,7 @@ use super::service::{Init, Role};
 /// The settings of a machine that had one role, whichever it was.
 pub(super) const SHARED: &str = "/etc/xebec/config.yaml";
 /// The token that such a machine joined with.
-pub(super) const SHARED_TOKEN: &str = "/etc/xebec/token";
+pub(crate) const SHARED_TOKEN: &str = "/etc/xebec/token";
 
 /// The file of this role, be it still to be written.
 pub(crate) fn settings_file(root: &Root, role: Role) -> &'static str {

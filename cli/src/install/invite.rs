@@ -6,6 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use xebec_proto::v1::Role;
 
+use super::hints::{NEVER_STARTED, has_started};
+use super::root::Root;
 use super::service;
 use super::settings::{Settings, data_dir};
 use crate::args::{Connection, Span};
@@ -13,8 +15,8 @@ use crate::client::Session;
 use crate::verbs::token::invite;
 use crate::{kubeconfig, print};
 
-/// For one request to the master of this machine.
-const REQUEST: Duration = Duration::from_secs(30);
+/// For one request to the master of this machine, which may be slow.
+const REQUEST: Duration = Duration::from_secs(300);
 /// As long as tokens are good that nobody names a time for.
 const LIFE: Duration = Duration::from_secs(24 * 60 * 60);
 /// By which people know such a token in the list.
@@ -38,9 +40,12 @@ pub(super) async fn neighbour(master: &Settings) -> Result<(String, String)> {
         let token = invite(&session, Role::Agent, Span(LIFE), MAKER.to_owned()).await?;
         anyhow::Ok((kubeconfig::load(&connection)?.endpoint.url(), token))
     };
-    invited.await.context(
-        "the master of this machine does not invite its worker; with --server and a token it joins through another",
-    )
+    invited.await.context(match has_started(&Root::new(None), master) {
+        true => {
+            "the master of this machine does not invite its worker; with --server and a token it joins through another"
+        }
+        false => NEVER_STARTED,
+    })
 }
 
 /// To the master with these settings, by its own kubeconfig: what it was to copy that to may lead to other clusters.

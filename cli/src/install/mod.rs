@@ -1,10 +1,11 @@
 //! `xebec install`: this machine becomes a master, a worker or both, by services that start with it.
 //!
 //! ```text
-//! flags, what is installed ─► settings ─► plan: steps ─► files below a root ─► start, until it is ready ─► invitations
+//! flags, what is installed ─► settings ─► checks ─► plan: steps ─► files below a root ─► start, until it is ready ─► invitations
 //! ```
 
 mod config;
+mod hints;
 mod invite;
 mod plan;
 mod root;
@@ -13,20 +14,23 @@ mod settings;
 mod start;
 mod surroundings;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+pub(crate) use config::SHARED_TOKEN;
 pub(crate) use config::{file_of_unit, is_installed, settings_file};
+pub(crate) use hints::hint;
 pub(crate) use root::{FOLDER, PACKAGED, PROGRAM, Root, remove};
 pub(crate) use service::{Init, Role};
 pub(crate) use settings::Settings;
 pub(crate) use start::{reload, stop};
 
 use crate::args::{InstallCommand, InstallOptions};
+use crate::check::Checks;
 use crate::settings::{SettingsError, read, said};
 use crate::{daemon, print};
 use plan::{CurrentState, Program, Step, steps};
@@ -60,6 +64,11 @@ pub(crate) async fn run(command: InstallCommand) -> Result<()> {
     }
 }
 
+/// Where a service looks for programs.
+pub(crate) fn service_path() -> Vec<PathBuf> {
+    PATH.map(PathBuf::from).to_vec()
+}
+
 /// What is installed where, and how.
 struct Installation {
     root: Root,
@@ -69,6 +78,8 @@ struct Installation {
     is_here: bool,
     /// Whether the service is started.
     starts: bool,
+    /// Whether it is installed although a check of the machine fails.
+    skips_check: bool,
 }
 
 /// The settings that there are to be, beside those that there are.
@@ -97,7 +108,7 @@ impl Installation {
             !starts || init.runs(&root),
             "{init:?} does not run here, so nothing can be started; --no-start installs all the same"
         );
-        Ok(Installation { root, init, role, is_here, starts })
+        Ok(Installation { root, init, role, is_here, starts, skips_check: options.skip_check })
     }
 
     /// What is given over what is in `file`, or else over what is installed. Refused here if the daemon would refuse it.
@@ -108,6 +119,9 @@ impl Installation {
         let present = self.root.at(self.config());
         let installed = if present.exists() { said(&read::<S>(&present)?)? } else { Settings::new() };
         let base = file.map_or(Ok(installed.clone()), |file| said(&read::<S>(file)?))?;
+        if let Some(file) = file.filter(|_| base.is_empty() && !installed.is_empty()) {
+            bail!("--config: {} has no settings, and would replace all of {}", file.display(), self.config());
+        }
         let directory = std::env::current_dir().context("find out where relative paths begin")?;
         let settings = settings::for_service(settings::lay_over(base, said(given)?), self.role, &directory);
         self.refuse_shared_data(&settings)?;
@@ -152,7 +166,25 @@ impl Installation {
         Ok(())
     }
 
+    /// Checks the machine, unless the service is only to start later or elsewhere. Returns the masters that the daemon must reach.
+    async fn check_machine(&self, settings: &Settings) -> Result<Vec<String>> {
+        if !self.starts {
+            return Ok(Vec::new());
+        }
+        let (mut checks, settings) = (Checks::default(), Value::Object(settings.clone()));
+        match self.role {
+            Role::Server => checks.server(serde_json::from_value(settings)?)?,
+            Role::Agent => checks.agent(serde_json::from_value(settings)?, &service_path()).await?,
+        }
+        let required = checks.require().await;
+        if !self.skips_check {
+            required.context("nothing was changed (--skip-check installs all the same)")?;
+        }
+        Ok(checks.masters().to_vec())
+    }
+
     async fn install(&self, wanted: SettingsChange, is_first: bool) -> Result<()> {
+        let masters = self.check_machine(&wanted.settings).await?;
         let is_new = wanted.installed.is_empty();
         let found = CurrentState {
             program: self.program()?,
@@ -176,7 +208,9 @@ impl Installation {
             }
             return print::line(&format!("{service} is installed, and starts with the machine"));
         }
-        start::start(self.init, self.role).await?;
+        let started = start::start(self.init, self.role, &masters).await;
+        started
+            .with_context(|| format!("{service} is installed but has not started (this command can be repeated)"))?;
         self.forget_the_invitation(wanted.settings.clone())?;
         print::line(&format!("{service} runs, and starts with the machine"))?;
         if let Some(kubeconfig) = settings::kubeconfig_copy(&wanted.settings).filter(|_| is_new) {
@@ -261,7 +295,7 @@ mod tests {
     }
 
     fn options(machine: &tempfile::TempDir) -> InstallOptions {
-        InstallOptions { no_start: false, root: Some(machine.path().to_owned()) }
+        InstallOptions { root: Some(machine.path().to_owned()), ..InstallOptions::default() }
     }
 
     async fn server(machine: &tempfile::TempDir, settings: ServerArguments) -> Result<()> {
@@ -376,5 +410,17 @@ mod tests {
         assert!(master.contains("m1") && master.contains("0.0.0.0:443") && !master.contains("n1"), "{master}");
         assert!(worker.contains("n1") && !worker.contains("m1"), "{worker}");
         assert!(Role::ALL.into_iter().all(|role| is_installed(&root, role)) && !root.has(Role::Server.config()));
+    }
+
+    #[tokio::test]
+    async fn an_empty_config_file_does_not_replace_the_installed_settings() {
+        let machine = machine();
+        let root = Root::new(Some(machine.path()));
+        let settings = ServerArguments { data_dir: Some("/srv/xebec".into()), ..ServerArguments::default() };
+        server(&machine, settings).await.expect("installed");
+        root.write("/empty.yaml", "", 0o600).expect("there is room");
+        let empty = ServerArguments { config: Some(root.at("/empty.yaml")), ..ServerArguments::default() };
+        assert!(server(&machine, empty).await.is_err_and(|error| error.to_string().contains("has no settings")));
+        assert!(std::fs::read_to_string(root.at(Role::Server.config())).expect("settings").contains("/srv/xebec"));
     }
 }

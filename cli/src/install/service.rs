@@ -1,6 +1,7 @@
 //! What makes a daemon a service: a unit of systemd or a script of OpenRC, and the link by which it starts with the machine.
 
 use super::root::{PACKAGED, PROGRAM, Root};
+use crate::args::RoleName;
 use crate::daemon;
 
 /// What a machine is to its cluster.
@@ -10,6 +11,15 @@ pub(crate) enum Role {
     Server,
     /// `xebec agent`
     Agent,
+}
+
+impl From<RoleName> for Role {
+    fn from(name: RoleName) -> Role {
+        match name {
+            RoleName::Server => Role::Server,
+            RoleName::Agent => Role::Agent,
+        }
+    }
 }
 
 impl Role {
@@ -173,5 +183,18 @@ mod tests {
     fn pods_outlive_their_agent() {
         let unit = Init::Systemd.service(Role::Agent, PROGRAM).text;
         assert!(unit.lines().any(|line| line == "KillMode=process"));
+    }
+
+    #[test]
+    fn units_have_their_own_identifier_and_the_agent_stops_before_what_pods_need() {
+        let after = |role: Role| {
+            let unit = Init::Systemd.service(role, PROGRAM).text;
+            assert!(unit.contains(&format!("\nSyslogIdentifier={}\n", role.service())), "{unit}");
+            unit.lines().filter_map(|line| line.strip_prefix("After=")).collect::<Vec<_>>().join(" ")
+        };
+        assert!(after(Role::Server).contains("time-sync.target"));
+        for unit in ["time-sync.target", "network.target", "xebec-server.service", "containerd.service"] {
+            assert!(after(Role::Agent).split(' ').any(|other| other == unit), "{unit}");
+        }
     }
 }

@@ -8,6 +8,9 @@ use super::settings::Settings;
 
 const SELINUX: &str = "SELinux is on here. It confines only pods with seLinuxOptions, which need its policy for containers (container-selinux).";
 
+const CONTAINERD: &str = "The service containerd is enabled here, but Xebec runs a containerd of its own. Unless Docker or another program uses \
+                          that service, this frees its memory:\n  systemctl disable --now containerd";
+
 /// Where pods have their addresses unless the masters are told otherwise.
 const PODS: &str = "10.42.0.0/16";
 
@@ -23,7 +26,10 @@ pub(super) fn advice(root: &Root, role: Role, settings: &Settings) -> Vec<String
     let firewalls = [Firewall::Ufw, Firewall::Firewalld].into_iter().filter(|firewall| firewall.is_on(root));
     let enforces = role == Role::Agent && text(root, "/sys/fs/selinux/enforce").trim() == "1";
     let firewalls = firewalls.map(|firewall| firewall.advice(root, role, settings));
-    firewalls.chain(enforces.then(|| SELINUX.to_owned())).collect()
+    let has_two = role == Role::Agent
+        && !settings.contains_key("containerd-address")
+        && root.has("/etc/systemd/system/multi-user.target.wants/containerd.service");
+    firewalls.chain(enforces.then(|| SELINUX.to_owned())).chain(has_two.then(|| CONTAINERD.to_owned())).collect()
 }
 
 impl Firewall {
@@ -124,5 +130,12 @@ mod tests {
         assert_eq!(told(Role::Agent), [""; 0]);
         root.write("/sys/fs/selinux/enforce", "1", 0o644).expect("there is room");
         assert_eq!((told(Role::Agent), told(Role::Server)), (vec![SELINUX.to_owned()], Vec::new()));
+    }
+
+    #[test]
+    fn a_containerd_service_that_xebec_does_not_use_is_mentioned() {
+        let enabled = ("/etc/systemd/system/multi-user.target.wants/containerd.service", "");
+        check(&[enabled], Role::Agent, &["systemctl disable --now containerd"]);
+        check(&[enabled], Role::Server, &[]);
     }
 }

@@ -38,9 +38,9 @@ use crate::encryption;
 use crate::pki::directory::KUBECONFIG;
 use crate::pki::{OwnCertificates, Pki, tls};
 
-/// A new cluster's one master elects itself.
-const FIRST_LEADER: Duration = Duration::from_secs(10);
-const TOKEN_DEADLINE: Duration = Duration::from_secs(10);
+/// A new cluster's one master elects itself and writes its first objects. It has failed when it writes nothing for so long.
+const FIRST_LEADER: Duration = Duration::from_secs(300);
+const TOKEN_DEADLINE: Duration = Duration::from_secs(300);
 /// How soon certificates are checked after the clock was set.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 /// What tasks are given to end before the process goes on without them.
@@ -134,7 +134,7 @@ impl Master {
         let (lost, loss) = watch::channel(None);
         let mut master =
             Self { data_dir: config.data_dir, file: file.clone(), store, join_commands: None, shutdown, tasks, loss };
-        let completed = membership::complete(&mut file, &masters, &master.data_dir).await;
+        let completed = membership::complete(&mut file, &masters, &master.data_dir, &master.store).await;
         let invited = match completed {
             Ok(()) if is_new_cluster => master.open_the_cluster(pki, cache).await,
             other => other,
@@ -234,8 +234,11 @@ impl Master {
     /// A new cluster: waits for its first leader and its first objects, and makes the first tokens.
     async fn open_the_cluster(&mut self, pki: Arc<Pki>, cache: Arc<Cache>) -> Result<(), ServerError> {
         let health = Health { store: self.store.clone(), cache, tasks: Tasks::new(), log: Arc::default() };
-        if tokio::time::timeout(FIRST_LEADER, health.ready()).await.is_err() {
-            return Err(ServerError::NoLeader { seconds: FIRST_LEADER.as_secs() });
+        let mut revision = health.cache.revision();
+        while tokio::time::timeout(FIRST_LEADER, health.ready()).await.is_err() {
+            if std::mem::replace(&mut revision, health.cache.revision()) == revision {
+                return Err(ServerError::NoLeader { seconds: FIRST_LEADER.as_secs() });
+            }
         }
         let tokens = Tokens::new(self.store.clone(), pki);
         let url = format!("https://{}", self.file.api_address());

@@ -18,9 +18,10 @@ use crate::encryption::{KeyId, Policy};
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Catching up takes as long as the state is large.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Joining is given up when the store has received nothing for so long.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// A new cluster's one member elects itself first.
-const FIRST_ENTRY: Duration = Duration::from_secs(30);
+const FIRST_ENTRY: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Makes this master a new cluster, whose first entry says that Secrets are encrypted with this key. Nothing else may write before this
@@ -57,25 +58,35 @@ pub(super) async fn complete(
     file: &mut MasterFile,
     masters: &MasterClient,
     data_dir: &Path,
+    store: &Store,
 ) -> Result<(), ServerError> {
     match file.phase.clone() {
         // A start turns `Rebuilding` into `Joining` before anything else.
         Phase::Member | Phase::Rebuilding { .. } | Phase::Removed => return Ok(()),
         // [`found`] has come before.
         Phase::Founding => {}
-        Phase::Joining { masters: known } => be_added(file, &known, masters).await?,
+        Phase::Joining { masters: known } => be_added(file, &known, masters, store).await?,
     }
     remember(file, Phase::Member, data_dir)
 }
 
-async fn be_added(file: &MasterFile, known: &[String], masters: &MasterClient) -> Result<(), ServerError> {
-    let give_up = Instant::now() + PATIENCE;
+async fn be_added(
+    file: &MasterFile,
+    known: &[String],
+    masters: &MasterClient,
+    store: &Store,
+) -> Result<(), ServerError> {
+    let (mut give_up, mut revision) = (Instant::now() + PATIENCE, store.state().revision());
     let mut turn = known.iter().cycle();
     loop {
         let Some(address) = turn.next() else {
             return Err(ServerError::AddMember { status: Box::new(Status::unavailable("no master is known")) });
         };
-        match ask(file, address, masters).await {
+        let answer = ask(file, address, masters).await;
+        if std::mem::replace(&mut revision, store.state().revision()) != revision {
+            give_up = Instant::now() + PATIENCE;
+        }
+        match answer {
             Ok(()) => return Ok(()),
             Err(status) if is_transient(&status) && Instant::now() < give_up => {
                 tracing::info!(master = address, reason = status.message(), "not a member yet");

@@ -16,8 +16,12 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// From its start until it answers.
-const START: Duration = Duration::from_secs(30);
+use crate::facts::Activity;
+
+/// A containerd that starts is given up when it has made no progress for so long.
+const START: Duration = Duration::from_secs(300);
+/// Between two log lines about a slow start.
+const START_NOTICE: Duration = Duration::from_secs(30);
 /// Between two looks at its socket while it starts.
 const START_STEP: Duration = Duration::from_millis(25);
 /// Between two looks at a containerd that another agent process started.
@@ -49,7 +53,7 @@ pub enum SupervisorError {
         source: std::io::Error,
     },
     /// It does not answer.
-    #[error("containerd did not answer at {address} within {START:?}; see {log}")]
+    #[error("containerd does not answer at {address}: it has exited, or made no progress for {START:?}; see {log}")]
     Silent {
         /// Its socket.
         address: PathBuf,
@@ -74,6 +78,18 @@ pub struct Supervisor {
 struct Daemon {
     directory: PathBuf,
     binary: PathBuf,
+}
+
+/// A containerd that does not answer yet. It is killed when the wait for it ends, or it would hold the next one's database.
+struct Starting(Option<Child>);
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        let running = self.0.as_mut().filter(|child| child.id().is_some());
+        if let Some(Err(error)) = running.map(Child::start_kill) {
+            tracing::warn!(%error, "a containerd that does not answer cannot be killed");
+        }
+    }
 }
 
 impl Supervisor {
@@ -165,7 +181,7 @@ impl Daemon {
     async fn spawn(&self) -> Result<Child, SupervisorError> {
         let failed = |source| SupervisorError::Prepare { path: self.log(), source };
         let log = File::options().create(true).append(true).open(self.log()).map_err(failed)?;
-        let mut child = Command::new(&self.binary)
+        let child = Command::new(&self.binary)
             .arg("--config")
             .arg(self.config())
             .stdin(Stdio::null())
@@ -180,16 +196,20 @@ impl Daemon {
         if let Some(pid) = child.id() {
             std::fs::write(self.pid_file(), pid.to_string()).map_err(failed)?;
         }
-        let started = tokio::time::Instant::now();
-        while started.elapsed() < START && matches!(child.try_wait(), Ok(None)) {
+        let mut starting = Starting(Some(child));
+        let (mut activity, mut noticed) = (Activity::default(), tokio::time::Instant::now());
+        while let Some(child) = &mut starting.0
+            && matches!(child.try_wait(), Ok(None))
+            && activity.idle_time(child.id()) < START
+        {
             if self.answers().await {
-                return Ok(child);
+                return Ok(starting.0.take().expect("it was there a moment ago"));
+            }
+            if noticed.elapsed() >= START_NOTICE {
+                tracing::warn!(log = %self.log().display(), "containerd is still starting");
+                noticed = tokio::time::Instant::now();
             }
             tokio::time::sleep(START_STEP).await;
-        }
-        // Left alone it would stand in the way of the next one.
-        if let Err(error) = child.kill().await {
-            tracing::warn!(%error, "a containerd that does not answer cannot be killed");
         }
         Err(SupervisorError::Silent { address: self.address(), log: self.log() })
     }
@@ -201,7 +221,8 @@ impl Daemon {
                 () = stop.cancelled() => return self.end(child).await,
             }
             tokio::time::sleep(PAUSE).await;
-            child = match self.spawn().await {
+            let Some(spawned) = stop.run_until_cancelled(self.spawn()).await else { return };
+            child = match spawned {
                 Ok(child) => Some(child),
                 Err(error) => {
                     tracing::error!(%error, "containerd cannot be started");

@@ -89,7 +89,7 @@ pub fn encryption_condition(state: &State, previous: &[NodeCondition], now: Mome
     condition(NETWORK_ENCRYPTED, (holds, reason, &message), previous, now)
 }
 
-fn condition(
+pub(super) fn condition(
     type_: &str,
     (holds, reason, message): (bool, &str, &str),
     previous: &[NodeCondition],

@@ -1,11 +1,15 @@
 //! What is true of the node: its object, its conditions, what it uses.
 
+mod activity;
+mod boot;
 mod conditions;
 mod details;
+pub mod host_check;
 mod huge_pages;
 mod images;
 mod interfaces;
 mod node_object;
+pub mod processes;
 mod runtime;
 mod system;
 mod topology;
@@ -13,6 +17,9 @@ mod usage;
 mod volumes;
 mod written;
 
+pub use activity::Activity;
+pub(crate) use activity::retry_timeouts;
+pub(crate) use boot::note_boot;
 pub use conditions::{Health, conditions, encryption_condition, network_condition};
 pub(crate) use huge_pages::limited_page_sizes;
 pub use images::{node_images, shared_images};

@@ -9,6 +9,7 @@ use futures::future::join_all;
 use xebec_node_plan::pod::action::Desired;
 use xebec_node_plan::pod::event::Event;
 use xebec_node_plan::pod::observed::{ContainerRecord, Preparation};
+use xebec_node_plan::pod::status::status;
 use xebec_node_plan::promises::Promises;
 use xebec_node_plan::references::References;
 use xebec_proto::causes::chain;
@@ -16,6 +17,7 @@ use xebec_proto::causes::chain;
 use super::manager::Pods;
 use super::state::{SavedPod, StateError};
 use crate::containerd::{ContainerInfo, RuntimeError, TaskState};
+use crate::facts::{note_boot, retry_timeouts};
 use crate::network::NetworkError;
 use crate::node::{Node, now};
 use crate::removal::remove_tree;
@@ -36,7 +38,7 @@ pub enum AdoptError {
 
 /// Takes up what is there; gives the number of pods.
 pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
-    let saved = read_all(node);
+    let saved = read_all(node, note_boot(node));
     node.network.adopt(&addresses(&saved)).await?;
     sweep(node, &saved).await?;
     for (uid, pod) in &saved {
@@ -52,13 +54,13 @@ pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
     Ok(count)
 }
 
-fn read_all(node: &Arc<Node>) -> BTreeMap<String, SavedPod> {
+fn read_all(node: &Arc<Node>, has_rebooted: bool) -> BTreeMap<String, SavedPod> {
     let mut all = BTreeMap::new();
     for directory in directories(&node.layout.pods()) {
         let uid = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
         match SavedPod::read(&directory) {
             Ok(saved) if saved.pod.metadata.uid.as_deref() == Some(uid.as_str()) => {
-                all.insert(uid, revived(node, saved));
+                all.insert(uid, revived(node, saved, has_rebooted));
             }
             Ok(_) => tracing::warn!(path = %directory.display(), "a pod's record is in the wrong place"),
             Err(StateError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {}
@@ -69,14 +71,22 @@ fn read_all(node: &Arc<Node>) -> BTreeMap<String, SavedPod> {
 }
 
 /// Forgets what cannot have survived.
-fn revived(node: &Arc<Node>, mut saved: SavedPod) -> SavedPod {
+fn revived(node: &Arc<Node>, mut saved: SavedPod, has_rebooted: bool) -> SavedPod {
     saved.observed.adopted();
     let desired = Desired { pod: saved.pod.clone(), removed: false, references: References::default() };
     let context = PodContext { node: node.clone(), desired: Arc::new(desired), addresses: None };
     let pinned = sandbox::own(&context).are_pinned(&context.namespaces());
-    if saved.observed.sandbox == Preparation::Ready && !pinned {
-        saved.observed.record(context.desired.spec(), Event::SandboxLost, now());
-    }
+    let [has_sandbox, has_volumes] =
+        [&saved.observed.sandbox, &saved.observed.volumes].map(|part| *part == Preparation::Ready);
+    let event = match has_rebooted {
+        true if has_sandbox || has_volumes => Event::NodeRebooted,
+        false if has_sandbox && !pinned => Event::SandboxLost,
+        _ => return saved,
+    };
+    saved.observed.record(context.desired.spec(), event, now());
+    // The masters still show its containers as running, and cleaning up after them takes a while.
+    let status = status(&context.desired, &saved.observed, saved.status.as_ref(), node.addresses(), now());
+    node.uplink.pod_status(context.namespace(), context.name(), context.uid(), &status);
     saved
 }
 
@@ -97,7 +107,7 @@ fn addresses(saved: &BTreeMap<String, SavedPod>) -> Vec<(String, IpAddr)> {
 /// Removes containers, pins, mounts, cgroups, FIFOs and logs that belong to no pod.
 async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(), AdoptError> {
     let known: BTreeSet<String> = saved.values().flat_map(instances).collect();
-    for container in node.runtime.list().await? {
+    for container in retry_timeouts(|| node.runtime.list()).await? {
         if known.contains(&container.id) {
             take_up(node, &container);
         } else if let Err(error) = node.runtime.delete(&container.id).await {
