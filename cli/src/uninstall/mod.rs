@@ -12,11 +12,15 @@ use xebec_node_agent::cgroups::Cgroups;
 use xebec_node_agent::uninstall::{Marks, remove_directory, uninstall};
 
 use crate::args::{RoleName, UninstallArguments};
+use crate::daemon::admin::has_other_clusters;
 use crate::daemon::host;
 use crate::install::{self, Init, PACKAGED, PROGRAM, Role, Root, Settings};
 use crate::print;
 use crate::settings::read;
 use plan::{Daemon, Scope};
+
+const ONLY_MASTER: &str =
+    "This is the only master: the cluster's state goes, with the snapshots and manifests in its data directory.\n";
 
 /// Runs it.
 pub(crate) async fn run(arguments: &UninstallArguments) -> Result<()> {
@@ -31,11 +35,16 @@ pub(crate) async fn run(arguments: &UninstallArguments) -> Result<()> {
     let marks = plan::marks(&scope, &entries(Path::new(plan::DATA)));
     let pods = scope.has_node().then(|| Cgroups::new(&marks.root_cgroup).pods().len());
     let volumes = volumes(&marks.data_dirs, &removals);
-    if !arguments.yes && !agreed(&question(&removals, pods, volumes))? {
+    let ends_cluster = !arguments.keep_data && scope.daemons.iter().any(is_only_master);
+    let warning = if ends_cluster { ONLY_MASTER } else { "" };
+    if !arguments.yes && !agreed(&format!("{warning}{}", question(&removals, pods, volumes)))? {
         return print::line("Nothing was removed.");
     }
-    let installed: Vec<&Daemon> =
-        scope.daemons.iter().filter(|daemon| install::is_installed(&root, daemon.role)).collect();
+    // Where the cluster goes too, there is no Node to delete.
+    let is_news = |daemon: &&Daemon| !ends_cluster || daemon.role == Role::Server;
+    let installed = scope.daemons.iter().filter(|daemon| install::is_installed(&root, daemon.role)).filter(is_news);
+    // They depend on files that are about to go.
+    let next_steps = installed.map(next_step).collect::<Result<Vec<_>>>()?;
     take_away(&root, &scope, &marks, &removals).await?;
     if let Some(folder) = link.as_deref().and_then(Path::parent) {
         std::fs::remove_dir(folder).unwrap_or_default(); // Unless something else is in it.
@@ -47,7 +56,13 @@ pub(crate) async fn run(arguments: &UninstallArguments) -> Result<()> {
     for left in given.into_iter().filter(|path| is_left(path)) {
         print::line(&format!("{} stays: something else is in it, or mounted there", left.display()))?;
     }
-    print_next_steps(&root, scope.stays, &installed)
+    for path in plan::operator_files(&found, &scope) {
+        print::line(&format!("{} stays: this installation did not write it", path.display()))?;
+    }
+    if scope.stays.is_none() {
+        std::fs::remove_dir(plan::DATA).unwrap_or_default(); // If only a given data directory was in it.
+    }
+    print_next_steps(&root, scope.stays, &next_steps)
 }
 
 async fn take_away(root: &Root, scope: &Scope, marks: &Marks, removals: &[PathBuf]) -> Result<()> {
@@ -63,17 +78,14 @@ async fn take_away(root: &Root, scope: &Scope, marks: &Marks, removals: &[PathBu
     if let Some(init) = init { install::reload(init).await } else { Ok(()) }
 }
 
-/// All of this machine's, unless one role is named and there is another.
+/// All of this machine's, unless one role is named. The other's data then stays, even if its service is gone.
 fn scope(root: &Root, only: Option<RoleName>) -> Result<Scope> {
-    let only = only.map(|name| match name {
-        RoleName::Server => Role::Server,
-        RoleName::Agent => Role::Agent,
-    });
+    let only = only.map(Role::from);
     if let Some(role) = only {
         ensure!(install::is_installed(root, role), "this machine has no service {}", role.service());
     }
     let stays = only.map(Role::other).filter(|other| install::is_installed(root, *other));
-    let going = Role::ALL.into_iter().filter(|role| Some(*role) != stays);
+    let going = Role::ALL.into_iter().filter(|role| only.is_none_or(|only| only == *role));
     let daemon = |role: Role| {
         let config = install::settings_file(root, role);
         Daemon { role, config, settings: settings(&root.at(config)) }
@@ -118,7 +130,10 @@ async fn stop(root: &Root, init: Init, scope: &Scope) -> Result<()> {
 
 /// A kubeconfig that a master has copied for people stays if it is theirs by now.
 fn spare_kubeconfig(settings: &mut Settings) {
-    if let Some((copy, _)) = plan::kubeconfigs(settings).filter(|(copy, own)| is_changed(copy, own)) {
+    let changed = plan::kubeconfigs(settings).filter(|(copy, own)| is_changed(copy, own)).map(|(copy, _)| copy);
+    // Tools add clusters to the one in /etc/xebec too, through root's link to it.
+    let extended = plan::path(settings, plan::KUBECONFIG).filter(|copy| has_other_clusters(copy)).map(Path::to_owned);
+    if let Some(copy) = changed.or(extended) {
         print::note(&format!("{} stays: somebody has changed it", copy.display()));
         settings.remove(plan::KUBECONFIG);
     }
@@ -176,22 +191,29 @@ fn is_of_the_system(directory: &Path) -> bool {
 }
 
 /// What is left to do elsewhere, of the daemons that are gone.
-fn print_next_steps(root: &Root, stays: Option<Role>, gone: &[&Daemon]) -> Result<()> {
+fn print_next_steps(root: &Root, stays: Option<Role>, steps: &[String]) -> Result<()> {
     print::line(&match stays {
         None => "Xebec is off this machine.".to_owned(),
         Some(role) => format!("{} is off this machine, and {} goes on.", role.other().service(), role.service()),
     })?;
-    gone.iter().try_for_each(|daemon| print::line(&next_step(daemon)?))?;
+    steps.iter().try_for_each(|step| print::line(step))?;
     if stays.is_none() && root.has(PACKAGED) {
         print::line("The package stays; `apt-get purge xebec` removes it.")?;
     }
     Ok(())
 }
 
+fn is_only_master(daemon: &Daemon) -> bool {
+    let data_dir = plan::path(&daemon.settings, "data-dir").unwrap_or(Path::new(daemon.role.data_dir()));
+    let known = std::fs::read(data_dir.join("masters.json")).unwrap_or_default();
+    daemon.role == Role::Server && serde_json::from_slice::<Vec<String>>(&known).is_ok_and(|masters| masters.len() == 1)
+}
+
 fn next_step(daemon: &Daemon) -> Result<String> {
     let named = |key: &str| daemon.settings.get(key).and_then(serde_json::Value::as_str).map(str::to_owned);
     let name = |key: &str| named(key).map_or_else(host::name, Ok);
     Ok(match daemon.role {
+        Role::Server if is_only_master(daemon) => "It was the only master, so its cluster is gone.".to_owned(),
         Role::Server => format!(
             "If its cluster goes on: `xebec cluster remove-member {}` on another master takes it out there.",
             name("name")?
@@ -251,5 +273,29 @@ mod tests {
         std::os::unix::fs::symlink(&disk, &link).expect("a link");
         remove(&link).expect("it goes");
         assert!(!link.is_symlink() && disk.join("photos").exists());
+    }
+
+    #[test]
+    fn the_only_master_is_not_told_to_ask_another() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = Settings::from_iter([("data-dir".to_owned(), folder.path().display().to_string().into())]);
+        let daemon = Daemon { role: Role::Server, config: Role::Server.config(), settings };
+        let advises_removal = |masters: &str| {
+            std::fs::write(folder.path().join("masters.json"), masters).expect("written");
+            next_step(&daemon).expect("the host has a name").contains("remove-member")
+        };
+        assert_eq!([r#"["m1:6443"]"#, r#"["m1:6443", "m2:6443"]"#, ""].map(advises_removal), [false, true, true]);
+    }
+
+    #[test]
+    fn a_kubeconfig_with_other_clusters_is_spared() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let own = folder.path().join("admin.kubeconfig");
+        std::fs::write(&own, "clusters: [{name: xebec}, {name: work}]").expect("written");
+        let paths = [("data-dir", folder.path()), (plan::KUBECONFIG, own.as_path())];
+        let mut settings =
+            Settings::from_iter(paths.map(|(key, path)| (key.to_owned(), path.display().to_string().into())));
+        spare_kubeconfig(&mut settings);
+        assert!(!settings.contains_key(plan::KUBECONFIG));
     }
 }

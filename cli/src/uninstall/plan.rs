@@ -1,4 +1,5 @@
-//! Which files are Xebec's, decided from those that are there.
+//! Which files are Xebec's, decided from those that are there. What an operator may have written stays: drop-ins, `/etc/conf.d`, and
+//! everything in `/etc/xebec` and `/var/lib/xebec` that no daemon made.
 
 use std::path::{Path, PathBuf};
 
@@ -7,10 +8,12 @@ use xebec_node_agent::SAVED_FILES;
 use xebec_node_agent::uninstall::Marks;
 
 use crate::daemon::admin::COPIED;
-use crate::install::{FOLDER, Init, PACKAGED, PROGRAM, Role, Settings};
+use crate::install::{FOLDER, Init, PACKAGED, PROGRAM, Role, SHARED_TOKEN, Settings};
 
 /// Where masters, agents and `xebec dev` keep their data unless they are told otherwise.
 pub(super) const DATA: &str = "/var/lib/xebec";
+/// Where `xebec dev` keeps its own.
+const DEV_DATA: &str = "/var/lib/xebec/dev";
 /// Where services of OpenRC that an older version has installed tell that they are ready.
 const NOTIFY: &str = "/run/xebec.notify";
 /// The setting that names where a master copies its administrator's kubeconfig to.
@@ -71,7 +74,8 @@ pub(super) fn places(scope: &Scope) -> Vec<PathBuf> {
     let fixed = services(scope).into_iter().chain([PROGRAM, NOTIFY, DATA, FOLDER].map(PathBuf::from));
     let named = scope.named("audit-log-path").chain(scope.named(KUBECONFIG)).map(Path::to_owned);
     let around = fixed.chain(named).filter_map(|path| path.parent().map(Path::to_owned));
-    let within = [DATA, FOLDER].map(PathBuf::from).into_iter().chain(scope.named("data-dir").map(Path::to_owned));
+    let within =
+        [DATA, FOLDER, "/etc/conf.d"].map(PathBuf::from).into_iter().chain(scope.named("data-dir").map(Path::to_owned));
     let mut places: Vec<PathBuf> = around.chain(within).collect();
     places.sort();
     places.dedup();
@@ -86,6 +90,20 @@ pub(super) fn removals(found: &[PathBuf], scope: &Scope, keep_data: bool) -> Vec
     // What lies in a directory goes with it.
     let goes_with = |path: &Path| ours.iter().any(|(_, other)| *other != path && path.starts_with(other));
     ours.iter().filter(|(_, path)| !goes_with(path)).map(|(_, path)| (*path).clone()).collect()
+}
+
+/// Those of the files found that belong to Xebec's configuration, but were written by an operator.
+pub(super) fn operator_files(found: &[PathBuf], scope: &Scope) -> Vec<PathBuf> {
+    let names = scope.daemons.iter().map(|daemon| daemon.role.service());
+    let overrides =
+        names.flat_map(|name| [format!("/etc/systemd/system/{name}.service.d"), format!("/etc/conf.d/{name}")]);
+    let overrides: Vec<PathBuf> = overrides.map(PathBuf::from).collect();
+    let is_in_ours = |file: &Path| [DATA, FOLDER].iter().any(|folder| file.parent() == Some(Path::new(folder)));
+    let is_given = |file: &Path| scope.named("data-dir").any(|directory| directory == file);
+    let is_foreign = |file: &Path| {
+        scope.stays.is_none() && is_in_ours(file) && !is_given(file) && kind(file, found, scope).is_none()
+    };
+    found.iter().filter(|file| overrides.contains(file) || is_foreign(file)).cloned().collect()
 }
 
 /// A kubeconfig that a master has copied for people, and the one that it has copied. What lies beside the settings goes with them.
@@ -123,10 +141,17 @@ fn kind(file: &Path, found: &[PathBuf], scope: &Scope) -> Option<Kind> {
     if services(scope).iter().any(|service| service == file) {
         return Some(Kind::Service);
     }
-    let shared = [(PROGRAM, Kind::Program), (NOTIFY, Kind::Program), (DATA, Kind::Data), (FOLDER, Kind::Settings)];
-    let shared = shared.into_iter().find(|(path, _)| scope.stays.is_none() && file == Path::new(path));
+    let holds_only_ours =
+        || found.iter().filter(|entry| entry.parent() == Some(file)).all(|entry| kind(entry, found, scope).is_some());
+    let shared = match file.to_str().filter(|_| scope.stays.is_none()) {
+        Some(PROGRAM | NOTIFY) => Some(Kind::Program),
+        Some(DEV_DATA) if scope.daemons.len() == Role::ALL.len() => Some(Kind::Data),
+        Some(DATA) if holds_only_ours() => Some(Kind::Data),
+        Some(FOLDER) if holds_only_ours() => Some(Kind::Settings),
+        _ => None,
+    };
     let own = || scope.daemons.iter().find_map(|daemon| daemon.kind(file, found));
-    shared.map(|(_, kind)| kind).or_else(own)
+    shared.or_else(own)
 }
 
 impl Daemon {
@@ -134,7 +159,7 @@ impl Daemon {
     fn kind(&self, file: &Path, found: &[PathBuf]) -> Option<Kind> {
         let is = |path: &str| file == Path::new(path);
         let names = |key: &str| path(&self.settings, key) == Some(file);
-        let is_token = is(self.role.token()) || (names("token-file") && file.starts_with(FOLDER));
+        let is_token = is(self.role.token()) || (names("token-file") && is(SHARED_TOKEN));
         if is(self.config) || is_token {
             return Some(Kind::Settings);
         }
@@ -164,13 +189,7 @@ fn services(scope: &Scope) -> Vec<PathBuf> {
     let of = |role: Role| {
         let name = role.service();
         let files = [Init::Systemd, Init::OpenRc].map(|init| [init.link(role), init.service(role, PROGRAM).path]);
-        let beside = [
-            format!("/etc/systemd/system/{name}.service.d"),
-            format!("/etc/conf.d/{name}"),
-            format!("/etc/logrotate.d/{name}"),
-            format!("/var/log/{name}.log"),
-            role.notify().to_owned(),
-        ];
+        let beside = [format!("/etc/logrotate.d/{name}"), format!("/var/log/{name}.log"), role.notify().to_owned()];
         let rotated = (1..=4).map(move |number| format!("/var/log/{name}.log.{number}"));
         files.into_iter().flatten().chain(beside).chain(rotated)
     };
@@ -328,5 +347,31 @@ mod tests {
         let marks = marks(&scope, &["/var/lib/xebec/dev".into()]);
         let expect = ["/var/lib/xebec/dev", "/var/lib/xebec/dev/agent", "/srv"].map(PathBuf::from);
         assert_eq!((marks.data_dirs, marks.root_cgroup.as_str()), (expect.to_vec(), "pods"));
+    }
+
+    #[test]
+    fn what_an_operator_wrote_stays_and_is_named() {
+        let theirs = [
+            "/etc/conf.d/xebec-agent",
+            "/etc/systemd/system/xebec-server.service.d",
+            "/etc/xebec/my-token",
+            "/etc/xebec/registries.yaml",
+            "/var/lib/xebec/backups",
+        ];
+        let ours = [SERVICE, "/var/lib/xebec/dev", "/var/lib/xebec/server", "/etc/xebec/server.yaml"];
+        let found = [&[FOLDER, DATA][..], &theirs, &ours].concat();
+        let settings = json!({"token-file": "/etc/xebec/my-token"});
+        check(&settings, &found, false, &ours);
+        check(&settings, &found, true, &ours[..1]);
+        let found: Vec<PathBuf> = found.iter().map(PathBuf::from).collect();
+        assert_eq!(operator_files(&found, &scope(&settings, None)), theirs.map(PathBuf::from));
+    }
+
+    #[test]
+    fn naming_one_role_spares_the_data_that_the_other_has_kept() {
+        let mut master = scope(&json!({}), None);
+        master.daemons.truncate(1);
+        let found = [DATA, "/var/lib/xebec/agent", "/var/lib/xebec/dev", "/var/lib/xebec/server"];
+        check_scope(&master, &found, false, &found[3..]);
     }
 }
