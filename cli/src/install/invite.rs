@@ -49,7 +49,7 @@ pub(super) async fn neighbour(master: &Settings) -> Result<(String, String)> {
 }
 
 /// To the master with these settings, by its own kubeconfig: what it was to copy that to may lead to other clusters.
-fn connection(settings: &Settings) -> Connection {
+pub(super) fn connection(settings: &Settings) -> Connection {
     Connection {
         kubeconfig: Some(Path::new(data_dir(settings, service::Role::Server)).join("admin.kubeconfig")),
         request_timeout: Span(REQUEST),

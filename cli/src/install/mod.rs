@@ -7,6 +7,7 @@
 mod config;
 mod hints;
 mod invite;
+mod node_role;
 mod plan;
 mod root;
 mod service;
@@ -212,6 +213,9 @@ impl Installation {
         started
             .with_context(|| format!("{service} is installed but has not started (this command can be repeated)"))?;
         self.forget_the_invitation(wanted.settings.clone())?;
+        if let Some(master) = self.neighbour()?.filter(|_| is_new && self.role == Role::Agent) {
+            node_role::label(&master, &wanted.settings).await?;
+        }
         print::line(&format!("{service} runs, and starts with the machine"))?;
         if let Some(kubeconfig) = settings::kubeconfig_copy(&wanted.settings).filter(|_| is_new) {
             print::line(&clients(kubeconfig, self.root.clients().as_deref()))?;

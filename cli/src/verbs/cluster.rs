@@ -2,6 +2,7 @@
 
 mod hash_check;
 mod heard_nodes;
+mod protections;
 mod recover;
 
 use anyhow::Result;
@@ -23,8 +24,8 @@ const NO_SPACE: &str = "ALARM:     the disk of the master that answers is nearly
 /// Runs it.
 pub(crate) async fn run(connection: &Connection, command: ClusterCommand) -> Result<()> {
     match command {
-        ClusterCommand::Status(arguments) => show(connection, &arguments, overview).await,
-        ClusterCommand::Members(arguments) => show(connection, &arguments, members).await,
+        ClusterCommand::Status(arguments) => status(connection, &arguments).await,
+        ClusterCommand::Members(arguments) => show(&Session::open(connection).await?, &arguments, members).await,
         ClusterCommand::HashCheck(arguments) => hash_check::run(connection, &arguments).await,
         ClusterCommand::TransferLeader { to } => transfer_leader(connection, to).await,
         ClusterCommand::RemoveMember { member } => remove_member(connection, member).await,
@@ -32,12 +33,20 @@ pub(crate) async fn run(connection: &Connection, command: ClusterCommand) -> Res
     }
 }
 
+async fn status(connection: &Connection, arguments: &StatusArguments) -> Result<()> {
+    let session = Session::open(connection).await?;
+    show(&session, arguments, overview).await?;
+    if wants_document(arguments.output) {
+        return Ok(());
+    }
+    protections::note(&session).await.map_or(Ok(()), |note| print::out(&note))
+}
+
 async fn show(
-    connection: &Connection,
+    session: &Session,
     arguments: &StatusArguments,
     text: fn(&ClusterStatusResponse) -> String,
 ) -> Result<()> {
-    let session = Session::open(connection).await?;
     let mut status = session.cluster().status(session.request(ClusterStatusRequest {})).await?.into_inner();
     status.members.sort_by_cached_key(name);
     if wants_document(arguments.output) {

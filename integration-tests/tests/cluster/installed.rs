@@ -99,6 +99,8 @@ fn work_beside_the_master(master: &Machine, client: &Client) -> Result<()> {
     let before = traces(master)?;
     images::busybox()?.save(&master.at("/var/lib/xebec/agent/images"))?;
     master.run(&["xebec", "install", "agent", "--eviction-hard", ROOM])?;
+    let with_role = client.list(&["nodes", "-l", "node-role.kubernetes.io/control-plane"])?;
+    ensure!(with_role.len() == 1, "{} nodes have the role of a master", with_role.len());
     start_pod(client, MATE)?;
     uninstall(master, &["agent"], &before)?;
     client.run(&["get", "pod", MATE]).context("the master goes on").map(drop)
