@@ -30,7 +30,7 @@ pub struct ImageConfig {
     /// The signal that asks it to end.
     #[serde(deserialize_with = "nullable")]
     pub stop_signal: String,
-    /// Directories that it writes to, even if its root file system is read-only.
+    /// Directories that get a temporary volume each (`VOLUME`).
     #[serde(deserialize_with = "keys")]
     pub volumes: Vec<String>,
 }
@@ -74,22 +74,24 @@ pub fn process(
     let lookup = |name: &str| env.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.clone());
     let expanded = |words: &Vec<String>| words.iter().map(|word| expand(word, lookup)).collect::<Vec<_>>();
     let command = container.command.as_ref().filter(|command| !command.is_empty()).map(expanded);
-    let args = container.args.as_ref().map(expanded);
+    let args = container.args.as_ref().filter(|args| !args.is_empty()).map(expanded);
+    // `ENTRYPOINT [""]` clears an inherited entry point.
+    let entrypoint = if image.entrypoint == [""] { Vec::new() } else { image.entrypoint.clone() };
     let args = match (command, args) {
         (Some(command), args) => [command, args.unwrap_or_default()].concat(),
-        (None, Some(args)) => [image.entrypoint.clone(), args].concat(),
-        (None, None) => [image.entrypoint.clone(), image.cmd.clone()].concat(),
+        (None, args) => [entrypoint, args.unwrap_or_else(|| image.cmd.clone())].concat(),
     };
     if args.is_empty() {
         return Err(NoCommand);
     }
     let cwd = container.working_dir.clone().filter(|cwd| !cwd.is_empty()).unwrap_or_else(|| image.working_dir.clone());
     let cwd = if cwd.is_empty() { "/".to_owned() } else { cwd };
-    Ok(Process { args, env: merged(image, env, hostname), cwd })
+    Ok(Process { args, env: merged(image, env, hostname, container.tty == Some(true)), cwd })
 }
 
-fn merged(image: &ImageConfig, env: &[(String, String)], hostname: &str) -> Vec<(String, String)> {
+fn merged(image: &ImageConfig, env: &[(String, String)], hostname: &str, has_tty: bool) -> Vec<(String, String)> {
     let mut all = vec![("PATH".to_owned(), PATH.to_owned()), ("HOSTNAME".to_owned(), hostname.to_owned())];
+    all.extend(has_tty.then(|| ("TERM".to_owned(), "xterm".to_owned())));
     let of_image = image.env.iter().filter_map(|pair| pair.split_once('='));
     let of_image = of_image.map(|(name, value)| (name.to_owned(), value.to_owned()));
     for (name, value) in of_image.chain(env.iter().cloned()) {
@@ -161,5 +163,15 @@ mod tests {
     fn stop_signals_have_names_and_numbers() {
         assert_eq!(["SIGQUIT", "QUIT", "3", "", "NONSENSE"].map(stop_signal), [3, 3, 3, 15, 15]);
         assert_eq!(["SIGRTMIN+3", "RTMIN", "SIGRTMAX-1", "RTMIN+99", "SIGUSR2"].map(stop_signal), [37, 34, 63, 15, 12]);
+    }
+
+    #[test]
+    fn an_entrypoint_of_one_empty_word_is_no_entrypoint() {
+        let args = |cmd: Vec<String>| {
+            let image = ImageConfig { entrypoint: vec![String::new()], cmd, ..ImageConfig::default() };
+            process(&Container::default(), &image, &[], "h").map(|process| process.args)
+        };
+        assert_eq!(args(vec!["sh".into()]), Ok(vec!["sh".into()]));
+        assert_eq!(args(Vec::new()), Err(NoCommand));
     }
 }

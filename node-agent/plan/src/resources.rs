@@ -6,6 +6,7 @@ use xebec_api::amounts::pod::{self, Sort};
 use xebec_api::pod::containers;
 
 use crate::promises::Requests;
+use crate::restart::is_sidecar;
 
 /// The period of the CPU quota, in microseconds: the kernel's default.
 const CPU_PERIOD_US: u64 = 100_000;
@@ -172,7 +173,10 @@ pub fn oom_score_adj(spec: &PodSpec, container: &Container, node_memory_bytes: i
         QosClass::Guaranteed => -997,
         QosClass::BestEffort => 1000,
         QosClass::Burstable => {
-            let requested = memory_request(container).saturating_add(unshared_memory(spec));
+            // A sidecar is not killed before all the containers that it serves.
+            let is_init = spec.init_containers.iter().flatten().any(|init| init.name == container.name);
+            let served = spec.containers.iter().map(memory_request).min().filter(|_| is_init && is_sidecar(container));
+            let requested = memory_request(container).max(served.unwrap_or(0)).saturating_add(unshared_memory(spec));
             let share = requested.saturating_mul(1000) / node_memory_bytes.max(1);
             i32::try_from((1000 - share).clamp(3, 999)).expect("clamped")
         }

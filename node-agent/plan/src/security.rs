@@ -134,8 +134,11 @@ pub fn security(spec: &PodSpec, container: &Container) -> Security {
     let own = container.security_context.clone().unwrap_or_default();
     let privileged = own.privileged == Some(true);
     let groups = pod.supplemental_groups.iter().flatten().chain(pod.fs_group.iter()).filter_map(id);
-    let capabilities = own.capabilities.unwrap_or_default();
-    let base: Vec<&str> = if privileged { ALL_CAPABILITIES.to_vec() } else { DEFAULT_CAPABILITIES.to_vec() };
+    let asked = own.capabilities.unwrap_or_default();
+    let capabilities = match privileged {
+        true => ALL_CAPABILITIES.map(str::to_owned).into(),
+        false => adjusted(&DEFAULT_CAPABILITIES, asked.add.as_deref(), asked.drop.as_deref()),
+    };
     Security {
         user: own.run_as_user.or(pod.run_as_user).as_ref().and_then(id),
         group: own.run_as_group.or(pod.run_as_group).as_ref().and_then(id),
@@ -143,7 +146,7 @@ pub fn security(spec: &PodSpec, container: &Container) -> Security {
         only_named_groups: pod.supplemental_groups_policy.as_deref() == Some("Strict"),
         non_root: own.run_as_non_root.or(pod.run_as_non_root) == Some(true),
         privileged,
-        capabilities: adjusted(&base, capabilities.add.as_deref(), capabilities.drop.as_deref()),
+        capabilities,
         read_only_root: own.read_only_root_filesystem == Some(true),
         no_new_privileges: own.allow_privilege_escalation == Some(false) && !privileged,
         unmasked: privileged || own.proc_mount.as_deref() == Some("Unmasked"),
@@ -179,19 +182,20 @@ fn id(value: &i64) -> Option<u32> {
     u32::try_from(*value).ok()
 }
 
+/// In containerd's order: add `ALL`, drop `ALL`, add by name, drop by name.
 fn adjusted(base: &[&str], add: Option<&[String]>, drop: Option<&[String]>) -> BTreeSet<String> {
     let (add, drop) = (add.unwrap_or_default(), drop.unwrap_or_default());
     let all = |names: &[String]| names.iter().any(|name| name.eq_ignore_ascii_case("ALL"));
     let base: &[&str] = match (all(add), all(drop)) {
-        (true, _) => &ALL_CAPABILITIES,
-        (false, true) => &[],
+        (_, true) => &[],
+        (true, false) => &ALL_CAPABILITIES,
         (false, false) => base,
     };
     let named = |names: &[String]| -> BTreeSet<String> {
         names.iter().filter(|name| !name.eq_ignore_ascii_case("ALL")).map(|name| full_name(name)).collect()
     };
-    let kept = base.iter().map(|name| (*name).to_owned()).filter(|name| !named(drop).contains(name));
-    kept.chain(named(add)).collect()
+    let dropped = named(drop);
+    base.iter().map(|name| (*name).to_owned()).chain(named(add)).filter(|name| !dropped.contains(name)).collect()
 }
 
 fn full_name(name: &str) -> String {
@@ -209,7 +213,9 @@ mod tests {
     }
 
     #[test]
-    fn capabilities_are_dropped_then_added() {
+    fn dropping_wins_over_adding_unless_only_the_addition_names_the_capability() {
+        assert_eq!(capabilities(&["ALL"], &["ALL"]).len(), 0);
+        assert_eq!(capabilities(&["NET_RAW"], &["NET_RAW"]).len(), 13);
         assert_eq!(capabilities(&[], &["ALL"]).len(), 0);
         assert_eq!(capabilities(&["NET_ADMIN"], &["ALL"]), BTreeSet::from(["CAP_NET_ADMIN".to_owned()]));
         assert_eq!(capabilities(&[], &["NET_RAW"]).len(), 13);

@@ -4,7 +4,7 @@
 //! specification that depends on the snapshot's /etc/passwd. Deletion removes it by name.
 
 use std::collections::HashMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use containerd_client::services::v1::snapshots::{PrepareSnapshotRequest, RemoveSnapshotRequest, UsageRequest};
@@ -25,7 +25,7 @@ use super::hardware;
 use super::image_volumes;
 use super::options::{layers, oci, shim};
 use super::own_root::{self, OwnRoot};
-use super::runtime::{ContainerInfo, ContainerSpec, Created, DiskUse, RuntimeError, TaskState};
+use super::runtime::{self, ContainerInfo, ContainerSpec, Created, DiskUse, RuntimeError, TaskState};
 use super::seccomp::seccomp;
 use super::selinux;
 use super::spec::{Bounds, oci_spec};
@@ -46,7 +46,7 @@ impl Containerd {
         if spec.namespaces.users.is_some() {
             users::check_own(&user)?;
         }
-        let volumes = image_volumes::mounts(spec, &layers)?;
+        let volumes = create_volumes(spec, layers).await?;
         let mut oci = oci_spec(spec, &user, &volumes, &Bounds::of_this_process());
         if let Some(profile) = seccomp(&spec.security, &self.settings.profiles)? {
             oci["linux"]["seccomp"] = profile;
@@ -162,6 +162,16 @@ impl Containerd {
             }
         }
     }
+}
+
+/// Copying what the image has in its volumes may take long.
+async fn create_volumes(spec: &ContainerSpec, layers: Vec<PathBuf>) -> Result<Vec<runtime::Mount>, RuntimeError> {
+    if spec.image.config.volumes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let spec = spec.clone();
+    let created = tokio::task::spawn_blocking(move || image_volumes::create(&spec, &layers)).await;
+    created.expect("copying does not panic, and is not cancelled")
 }
 
 /// The number of a process that has ended may be given to another, whose processes nobody may see. If the container still runs, it is

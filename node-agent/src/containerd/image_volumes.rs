@@ -1,133 +1,200 @@
-//! Directories that an image declares as volumes: they can be written although the root file system cannot.
+//! Directories that an image declares with `VOLUME`.
 //!
-//! Each is an overlay over what the image has there, so that nothing is copied. Layers are anybody's: a path in them that is no plain
-//! directory is not followed.
+//! As with containerd's CRI plugin, each is a plain directory of the node that starts as a copy of what the image has there, and is removed
+//! with its container. It is writable under `readOnlyRootFilesystem`, and can carry an overlay, which Docker in Docker needs.
 
-use std::os::unix::fs::MetadataExt;
-use std::path::{Component, Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Metadata};
+use std::io;
+use std::os::unix::fs::{MetadataExt, lchown, symlink};
+use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use nix::fcntl::AT_FDCWD;
+use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
+use nix::sys::time::TimeSpec;
+use xebec_node_plan::user_range::UserRange;
 
-use super::runtime::{ContainerSpec, RuntimeError};
+use super::image_files::{Entry, ImageFiles};
+use super::runtime::{ContainerSpec, Mount, RuntimeError};
+use crate::removal::remove_tree;
+use crate::volumes::label_tree;
 
-/// The kernel takes no more of a mount's options than a page.
-const LONGEST_OPTIONS: usize = 4000;
+/// File systems of the kernel, which no directory replaces. Images of systemd declare `/sys/fs/cgroup`.
+const KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
+/// Beside the volumes: the number of bytes that were copied from the image.
+const COPIED: &str = "copied";
 
-/// The mounts of a container whose image consists of `layers`, topmost first.
-pub(super) fn mounts(spec: &ContainerSpec, layers: &[PathBuf]) -> Result<Vec<Value>, RuntimeError> {
-    let Some(scratch) = &spec.scratch else { return Ok(Vec::new()) };
-    let taken = |path: &str| spec.mounts.iter().any(|mount| mount.is_at(path));
-    let volumes = spec.image.config.volumes.iter().map(|path| path.trim_end_matches('/'));
-    let mut volumes = volumes.filter(|path| is_plain(path) && !taken(path)).enumerate().peekable();
-    let is_unable = spec.runner.has_sandbox() || spec.namespaces.users.is_some();
-    if let (true, Some((_, path))) = (is_unable, volumes.peek()) {
-        let who = if spec.runner.has_sandbox() { "the pod's runtime" } else { "a pod with hostUsers: false" };
-        let message = format!("readOnlyRootFilesystem: {who} cannot write to {path}, a volume of the image");
-        return Err(RuntimeError::Invalid(format!("{message}; mount one of the pod's there")));
+/// Creates the volumes of a container whose image consists of `layers`, topmost first. Blocking.
+pub(super) fn create(spec: &ContainerSpec, layers: &[PathBuf]) -> Result<Vec<Mount>, RuntimeError> {
+    let image = ImageFiles(layers);
+    let destinations = destinations(spec, image);
+    let Some(scratch) = spec.scratch.as_ref().filter(|_| !destinations.is_empty()) else { return Ok(Vec::new()) };
+    let failed = |source| RuntimeError::Io { operation: "copy the image's volumes to", path: scratch.clone(), source };
+    // An interrupted attempt may have left a partial copy.
+    remove_tree(scratch).map_err(failed)?;
+    let users = spec.namespaces.users.as_ref().map(|users| users.range);
+    let mut copier = Copier { image, users, linked: BTreeMap::new(), bytes: 0 };
+    let mut mounts = Vec::new();
+    for (number, destination) in destinations.iter().enumerate() {
+        let source = scratch.join(number.to_string());
+        copier.copy_tree(destination, &source).map_err(failed)?;
+        if let Some(labels) = &spec.security.selinux {
+            label_tree(&source, &labels.file).map_err(failed)?;
+        }
+        let destination = destination.display().to_string();
+        mounts.push(Mount { source, destination, propagation: "rprivate", ..Mount::default() });
     }
-    volumes.map(|(number, path)| overlay(&scratch.join(number.to_string()), path, layers)).collect()
+    fs::write(scratch.join(COPIED), copier.bytes.to_string()).map_err(failed)?;
+    Ok(mounts)
 }
 
-/// Options of mounts are separated by commas, layers in them by colons.
-fn is_plain(path: &str) -> bool {
-    let mut parts = Path::new(path).components();
-    let is_absolute = parts.next() == Some(Component::RootDir);
-    let parts: Vec<Component<'_>> = parts.collect();
-    let is_below = !parts.is_empty() && parts.iter().all(|part| matches!(part, Component::Normal(_)));
-    is_absolute && is_below && !path.contains([',', ':', '\\'])
+/// How many of the bytes in a container's volumes came from its image: they do not count as written by the container.
+pub(crate) fn copied_bytes(scratch: &Path) -> u64 {
+    fs::read_to_string(scratch.join(COPIED)).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-fn overlay(scratch: &Path, path: &str, layers: &[PathBuf]) -> Result<Value, RuntimeError> {
-    let failed = |source| RuntimeError::Io { operation: "create", path: scratch.to_owned(), source };
-    let (upper, work, empty) = (scratch.join("upper"), scratch.join("work"), scratch.join("empty"));
-    for directory in [&upper, &work, &empty] {
-        std::fs::create_dir_all(directory).map_err(failed)?;
-    }
-    let mut lower = below(path, layers);
-    match lower.first() {
-        Some(top) => imitate(top, &upper).map_err(failed)?,
-        None => lower.push(empty),
-    }
-    let lower = lower.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(":");
-    let options =
-        [format!("lowerdir={lower}"), format!("upperdir={}", upper.display()), format!("workdir={}", work.display())];
-    if options.iter().map(String::len).sum::<usize>() > LONGEST_OPTIONS {
-        return Err(RuntimeError::Invalid(format!("the image's volume {path} lies in too many layers")));
-    }
-    Ok(json!({ "destination": path, "type": "overlay", "source": "overlay", "options": options }))
+/// Outermost first. A path inside a volume of the pod is left out: data that is meant to be kept would go to a temporary directory.
+fn destinations(spec: &ContainerSpec, image: ImageFiles<'_>) -> BTreeSet<PathBuf> {
+    let of_pod = spec.mounts.iter().filter_map(|mount| image.resolve(Path::new(&mount.destination)));
+    let taken: Vec<PathBuf> = of_pod.chain(KERNEL.map(PathBuf::from)).collect();
+    let is_free = |path: &Path| path.parent().is_some() && !taken.iter().any(|other| path.starts_with(other));
+    let is_directory = |path: &Path| image.entry(path).is_none_or(|entry| entry.metadata.is_dir());
+    let declared = spec.image.config.volumes.iter().filter_map(|path| image.resolve(Path::new(path)));
+    declared.filter(|path| is_free(path) && is_directory(path)).collect()
 }
 
-/// The directories of which a directory of the image consists, topmost first.
-pub(super) fn below(path: &str, layers: &[PathBuf]) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for layer in layers {
-        match look(path, layer) {
-            LayerEntry::Nothing => {}
-            LayerEntry::Directory(directory, hides) => {
-                found.push(directory);
-                if hides {
-                    break;
+struct Copier<'a> {
+    image: ImageFiles<'a>,
+    /// The pod's user namespace, to whose ids owners are shifted.
+    users: Option<UserRange>,
+    /// Copies of files with several names, by device and inode.
+    linked: BTreeMap<(u64, u64), PathBuf>,
+    bytes: u64,
+}
+
+impl Copier<'_> {
+    fn copy_tree(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::create_dir_all(to)?;
+        let Some(top) = self.image.entry(from) else {
+            fs::set_permissions(to, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+            return self.set_owner(to, 0, 0);
+        };
+        self.linked.clear();
+        let mut pending = vec![(from.to_owned(), to.to_owned(), top)];
+        while let Some((from, to, directory)) = pending.pop() {
+            for (name, entry) in self.image.list(&from)? {
+                let target = to.join(&name);
+                if entry.metadata.is_dir() {
+                    fs::create_dir(&target)?;
+                    self.count(&target)?;
+                    pending.push((from.join(name), target, entry));
+                } else {
+                    self.copy_file(&entry, &target)?;
                 }
             }
-            LayerEntry::Hidden => break,
+            self.copy_attributes(&directory, &to)?;
+        }
+        Ok(())
+    }
+
+    fn copy_file(&mut self, entry: &Entry, to: &Path) -> io::Result<()> {
+        let metadata = &entry.metadata;
+        let inode = (metadata.dev(), metadata.ino());
+        if let Some(first) = self.linked.get(&inode) {
+            return fs::hard_link(first, to);
+        }
+        if metadata.nlink() > 1 {
+            self.linked.insert(inode, to.to_owned());
+        }
+        if metadata.is_file() {
+            fs::copy(&entry.path, to)?;
+        } else if metadata.is_symlink() {
+            symlink(fs::read_link(&entry.path)?, to)?;
+        } else {
+            mknod(to, SFlag::from_bits_truncate(metadata.mode() & libc::S_IFMT), Mode::empty(), metadata.rdev())?;
+        }
+        self.count(to)?;
+        self.copy_attributes(entry, to)
+    }
+
+    fn count(&mut self, path: &Path) -> io::Result<()> {
+        self.bytes = self.bytes.saturating_add(path.symlink_metadata()?.blocks().saturating_mul(512));
+        Ok(())
+    }
+
+    /// The owner first: changing it clears setuid bits and file capabilities.
+    fn copy_attributes(&self, entry: &Entry, to: &Path) -> io::Result<()> {
+        self.set_owner(to, entry.metadata.uid(), entry.metadata.gid())?;
+        if !entry.metadata.is_symlink() {
+            fs::set_permissions(to, entry.metadata.permissions())?;
+            copy_xattrs(&entry.path, to);
+        }
+        copy_times(&entry.metadata, to)
+    }
+
+    fn set_owner(&self, path: &Path, uid: u32, gid: u32) -> io::Result<()> {
+        // An id that the pod's namespace lacks shows there as nobody, shifted or not.
+        let on_node = |id| self.users.and_then(|users| users.on_node(id)).unwrap_or(id);
+        lchown(path, Some(on_node(uid)), Some(on_node(gid)))
+    }
+}
+
+/// Those of overlayfs and SELinux describe the layer, not the file. Not every file system takes the others.
+fn copy_xattrs(from: &Path, to: &Path) {
+    let names = xattr::list(from).into_iter().flatten();
+    for name in names.filter(|name| !name.as_encoded_bytes().starts_with(b"trusted.") && name != "security.selinux") {
+        let copied = xattr::get(from, &name).and_then(|value| xattr::set(to, &name, &value.unwrap_or_default()));
+        if let Err(error) = copied {
+            tracing::debug!(path = %to.display(), ?name, %error, "cannot copy an extended attribute");
         }
     }
-    found
 }
 
-/// What a layer has at a path.
-enum LayerEntry {
-    /// Nothing: the layers below show.
-    Nothing,
-    /// A directory, and whether it hides what is below.
-    Directory(PathBuf, bool),
-    /// Something that is no directory, or the mark that there is nothing any more.
-    Hidden,
-}
-
-fn look(path: &str, layer: &Path) -> LayerEntry {
-    let (mut at, mut hides) = (layer.to_owned(), false);
-    for part in Path::new(path).components().skip(1) {
-        at.push(part);
-        match at.symlink_metadata() {
-            Err(_) if hides => return LayerEntry::Hidden,
-            Err(_) => return LayerEntry::Nothing,
-            Ok(metadata) if !metadata.is_dir() => return LayerEntry::Hidden,
-            Ok(_) => hides |= xattr::get(&at, "trusted.overlay.opaque").is_ok_and(|value| value.is_some()),
-        }
-    }
-    LayerEntry::Directory(at, hides)
-}
-
-/// The whole has owner and mode of its uppermost directory.
-fn imitate(from: &Path, to: &Path) -> std::io::Result<()> {
-    let metadata = from.metadata()?;
-    std::os::unix::fs::chown(to, Some(metadata.uid()), Some(metadata.gid()))?;
-    std::fs::set_permissions(to, metadata.permissions())
+fn copy_times(from: &Metadata, to: &Path) -> io::Result<()> {
+    let modified = TimeSpec::new(from.mtime(), from.mtime_nsec());
+    Ok(utimensat(AT_FDCWD, to, &modified, &modified, UtimensatFlags::NoFollowSymlink)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
-    #[test]
-    fn a_volume_consists_of_plain_directories_of_the_layers() {
-        let image = tempfile::tempdir().unwrap();
-        let layers = ["top", "link", "bottom"].map(|name| image.path().join(name));
-        for layer in &layers {
-            std::fs::create_dir_all(layer.join("var")).unwrap();
-        }
-        std::fs::create_dir(layers[0].join("var/data")).unwrap();
-        std::fs::create_dir(layers[2].join("var/data")).unwrap();
-        assert_eq!(below("/var/data", &layers), [layers[0].join("var/data"), layers[2].join("var/data")]);
-        std::os::unix::fs::symlink("/etc", layers[1].join("var/data")).unwrap();
-        assert_eq!(below("/var/data", &layers), [layers[0].join("var/data")], "a link hides what is below");
-        assert_eq!(below("/srv", &layers), Vec::<PathBuf>::new());
+    fn spec(volumes: &[&str], scratch: &Path) -> ContainerSpec {
+        let mut spec = ContainerSpec { scratch: Some(scratch.to_owned()), ..ContainerSpec::default() };
+        spec.image.config.volumes = volumes.iter().map(|path| (*path).to_owned()).collect();
+        spec
     }
 
     #[test]
-    fn paths_that_a_mount_cannot_name_are_left_out() {
-        let plain = ["/data", "/a/b", "/", "data", "/a,b", "/a/../b"].map(is_plain);
-        assert_eq!(plain, [true, true, false, false, false, false]);
+    fn a_volume_starts_as_a_copy_of_the_merged_layers() {
+        let node = tempfile::tempdir().unwrap();
+        let layers = ["top", "bottom"].map(|name| node.path().join(name));
+        for (layer, text) in layers.iter().zip(["new", "old"]) {
+            fs::create_dir_all(layer.join("data/sub")).unwrap();
+            fs::write(layer.join("data/sub/file"), text).unwrap();
+        }
+        fs::write(layers[1].join("data/one"), "x").unwrap();
+        fs::hard_link(layers[1].join("data/one"), layers[1].join("data/two")).unwrap();
+        symlink("/etc", layers[1].join("data/link")).unwrap();
+        fs::set_permissions(layers[0].join("data"), fs::Permissions::from_mode(0o1770)).unwrap();
+        let scratch = node.path().join("scratch");
+        create(&spec(&["/data"], &scratch), &layers).unwrap();
+        let copy = create(&spec(&["/data"], &scratch), &layers).unwrap().remove(0).source;
+        assert_eq!(fs::read_to_string(copy.join("sub/file")).unwrap(), "new");
+        assert_eq!(copy.join("two").metadata().unwrap().nlink(), 2);
+        assert_eq!(fs::read_link(copy.join("link")).unwrap(), Path::new("/etc"));
+        assert_eq!(copy.metadata().unwrap().mode() & 0o7777, 0o1770);
+        assert!(copied_bytes(&scratch) > 0);
+    }
+
+    #[test]
+    fn no_volume_hides_a_volume_of_the_pod_or_a_file_system_of_the_kernel() {
+        let declared = ["/", "relative", "/a,b/", "/sys/fs/cgroup", "/db", "/db/data", "/dbx", "/x/../y"];
+        let mut spec = spec(&declared, Path::new("/unused"));
+        spec.mounts.push(Mount { destination: "/db/".to_owned(), ..Mount::default() });
+        let expect = ["/a,b", "/dbx", "/relative", "/y"].map(PathBuf::from);
+        assert_eq!(destinations(&spec, ImageFiles(&[])), BTreeSet::from(expect));
     }
 }

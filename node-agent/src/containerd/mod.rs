@@ -12,6 +12,7 @@ mod exec;
 mod fifo;
 mod handlers;
 mod hardware;
+mod image_files;
 mod image_mounts;
 mod image_volumes;
 mod images;
@@ -35,6 +36,7 @@ pub mod fake;
 pub(crate) use apparmor::has_apparmor;
 pub use client::{Containerd, Settings};
 pub use fifo::{Fifo, make_fifo, open_sender};
+pub(crate) use image_volumes::copied_bytes;
 pub(crate) use own_root::PLACES as OWN_ROOTS;
 pub use runtime::{
     ContainerInfo, ContainerSpec, Created, Device, DiskUse, ExecInput, ExecOutput, ExecSession, ExecSpec, Image, Mount,

@@ -172,7 +172,7 @@ pub struct ContainerSpec {
     pub mounts: Vec<Mount>,
     /// Block devices that it may use.
     pub devices: Vec<Device>,
-    /// Where it keeps what it writes to the volumes of its image; absent if it may write to its root file system.
+    /// Where it keeps what it writes to the volumes of its image; absent if it has no image.
     pub scratch: Option<PathBuf>,
     /// Whether it gets a terminal.
     pub terminal: bool,

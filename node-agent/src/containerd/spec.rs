@@ -35,6 +35,8 @@ const MASKED: [&str; 12] = [
     "/sys/firmware",
 ];
 
+const CPUS: &str = "/sys/devices/system/cpu";
+
 /// Kernel files that containers must not change.
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
@@ -52,7 +54,7 @@ pub(super) struct Bounds {
 }
 
 /// The specification; `volumes` are mounts of the image's own.
-pub(super) fn oci_spec(spec: &ContainerSpec, user: &User, volumes: &[Value], bounds: &Bounds) -> Value {
+pub(super) fn oci_spec(spec: &ContainerSpec, user: &User, volumes: &[Mount], bounds: &Bounds) -> Value {
     let mut oci = json!({
         "ociVersion": "1.0.2",
         "process": process(spec, user, bounds),
@@ -88,24 +90,21 @@ fn annotations(spec: &ContainerSpec) -> BTreeMap<&str, &str> {
 
 fn process(spec: &ContainerSpec, user: &User, bounds: &Bounds) -> Value {
     let capabilities: Vec<&String> = spec.security.capabilities.intersection(&bounds.capabilities).collect();
-    let mut env: Vec<String> = spec.process.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    if spec.terminal {
-        env.push("TERM=xterm".to_owned());
-    }
-    let usable = if user.uid == 0 { capabilities.clone() } else { Vec::new() };
+    let env: Vec<String> = spec.process.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    // For every user: `execve` clears them for all but root, and under `no_new_privs` a file grants only what was permitted before.
     json!({
         "terminal": spec.terminal,
         "user": { "uid": user.uid, "gid": user.gid, "additionalGids": user.additional },
         "args": spec.process.args,
         "env": env,
         "cwd": spec.process.cwd,
-        "capabilities": { "bounding": capabilities, "effective": usable, "permitted": usable },
+        "capabilities": { "bounding": capabilities, "effective": capabilities, "permitted": capabilities },
         "noNewPrivileges": spec.security.no_new_privileges,
         "oomScoreAdj": spec.oom_score_adj.max(bounds.oom_score_adj),
     })
 }
 
-fn mounts(spec: &ContainerSpec, volumes: &[Value]) -> Vec<Value> {
+fn mounts(spec: &ContainerSpec, volumes: &[Mount]) -> Vec<Value> {
     let sys = if spec.security.privileged { "rw" } else { "ro" };
     let standard = [
         ("/proc", "proc", "proc", vec!["nosuid", "noexec", "nodev"]),
@@ -122,15 +121,18 @@ fn mounts(spec: &ContainerSpec, volumes: &[Value]) -> Vec<Value> {
         // Runtimes take this for either version. runc would give a `cgroup2` the label of SELinux, which the kernel refuses.
         ("/sys/fs/cgroup", "cgroup", "cgroup", vec!["nosuid", "noexec", "nodev", "relatime", sys]),
     ];
-    // A volume may stand in for a standard mount, such as one for /dev/shm.
-    let replaced = |destination: &str| spec.mounts.iter().any(|mount| mount.is_at(destination));
+    // A volume may stand in for a standard mount, such as one for /dev/shm. One for /dev brings what belongs below it.
+    let is_mounted = |destination: &str| spec.mounts.iter().any(|mount| mount.is_at(destination));
+    let replaced =
+        |destination: &str| is_mounted(destination) || (destination.starts_with("/dev/") && is_mounted("/dev"));
     let standard = standard.into_iter().filter(|(destination, ..)| !replaced(destination));
     let standard = standard.map(|(destination, kind, source, options)| {
         json!({ "destination": destination, "type": kind, "source": source, "options": options })
     });
     let own_users = spec.namespaces.users.is_some();
-    let binds = outermost_first(&spec.mounts).into_iter().map(|mount| bind(mount, own_users));
-    standard.chain(volumes.iter().cloned()).chain(binds).collect()
+    // The image's volumes first, so that none can hide a volume of the pod.
+    let binds = volumes.iter().chain(outermost_first(&spec.mounts)).map(|mount| bind(mount, own_users));
+    standard.chain(binds).collect()
 }
 
 /// A mount hides what was mounted below it before.
@@ -167,7 +169,7 @@ fn locked(source: &Path) -> Vec<&'static str> {
 }
 
 fn linux(spec: &ContainerSpec, bounds: &Bounds) -> Value {
-    let masked: &[&str] = if spec.security.unmasked { &[] } else { &MASKED };
+    let masked = if spec.security.unmasked { Vec::new() } else { masked_paths(Path::new(CPUS)) };
     let read_only: &[&str] = if spec.security.unmasked { &[] } else { &READ_ONLY };
     let without_devices = spec.runner.runtime.as_ref().is_some_and(|runtime| runtime.handler.without_devices);
     let has_devices = spec.security.privileged && !without_devices;
@@ -175,8 +177,6 @@ fn linux(spec: &ContainerSpec, bounds: &Bounds) -> Value {
     let is_replaced = |path: &Value| spec.devices.iter().any(|device| *path == device.path);
     let of_node = of_node.into_iter().filter(|device| !is_replaced(&device["path"]));
     let devices: Vec<Value> = of_node.chain(spec.devices.iter().map(given_device)).collect();
-    let shared = spec.mounts.iter().any(|mount| mount.propagation == "rshared");
-    let propagation = if shared { "rshared" } else { "rslave" };
     let mut linux = json!({
         "cgroupsPath": spec.cgroup,
         "namespaces": namespaces(spec, bounds),
@@ -184,13 +184,25 @@ fn linux(spec: &ContainerSpec, bounds: &Bounds) -> Value {
         "devices": devices,
         "maskedPaths": masked,
         "readonlyPaths": read_only,
-        "rootfsPropagation": propagation,
     });
+    let is_asked = |mode: &&str| spec.mounts.iter().any(|mount| mount.propagation == *mode);
+    if let Some(mode) = ["rshared", "rslave"].into_iter().find(is_asked) {
+        linux["rootfsPropagation"] = json!(mode);
+    }
     if let Some(users) = &spec.namespaces.users {
         let ids = json!([{ "containerID": 0, "hostID": users.range.root(), "size": COUNT }]);
         (linux["uidMappings"], linux["gidMappings"]) = (ids.clone(), ids);
     }
     linux
+}
+
+/// The counters of thermal throttling tell a container what runs beside it.
+fn masked_paths(cpus: &Path) -> Vec<String> {
+    let counters =
+        std::fs::read_dir(cpus).into_iter().flatten().flatten().map(|cpu| cpu.path().join("thermal_throttle"));
+    let counters: BTreeSet<String> =
+        counters.filter(|path| path.exists()).map(|path| path.display().to_string()).collect();
+    MASKED.map(str::to_owned).into_iter().chain(counters).collect()
 }
 
 fn namespaces(spec: &ContainerSpec, bounds: &Bounds) -> Vec<Value> {
@@ -416,5 +428,15 @@ mod tests {
             bind(&mount, false)["options"][2].as_str().unwrap().to_owned()
         };
         assert_eq!([option(true, true), option(true, false), option(false, false)], ["rro", "ro", "rw"]);
+    }
+
+    #[test]
+    fn thermal_throttle_counters_are_masked_where_they_exist() {
+        let cpus = tempfile::tempdir().unwrap();
+        ["cpu0/thermal_throttle", "cpufreq"]
+            .iter()
+            .for_each(|path| std::fs::create_dir_all(cpus.path().join(path)).unwrap());
+        let counters = cpus.path().join("cpu0/thermal_throttle").display().to_string();
+        assert_eq!(masked_paths(cpus.path())[MASKED.len()..], [counters]);
     }
 }

@@ -1,11 +1,11 @@
 //! As whom a container runs: numbers, or names looked up in the image's own /etc/passwd and /etc/group.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub(super) use xebec_node_plan::security::User;
 use xebec_node_plan::user_range::COUNT;
 
-use super::image_volumes::below;
+use super::image_files::ImageFiles;
 use super::runtime::{RuntimeError, UserWish};
 use crate::files::beginning;
 
@@ -99,16 +99,12 @@ fn fields(line: &str) -> Vec<&str> {
     line.split(':').collect()
 }
 
-/// The topmost version of a file in /etc. Links are not followed, for they would lead out of the layer. They hide what is below, as does
-/// the mark of a file that was deleted.
+/// A file in the image's /etc, or what a link there leads to within the image. Anything but a regular file counts as empty.
 fn read(layers: &[PathBuf], name: &str) -> String {
-    let mut files = below("/etc", layers).into_iter().map(|etc| etc.join(name));
-    let first = files.find_map(|path| path.symlink_metadata().ok().map(|found| (path, found.is_file())));
-    match first {
-        // Names and numbers are ASCII; what else people have written there is none of our business.
-        Some((path, true)) => beginning(&path, LONGEST).unwrap_or_default(),
-        _ => String::new(),
-    }
+    let image = ImageFiles(layers);
+    let file = image.resolve(&Path::new("/etc").join(name)).and_then(|path| image.entry(&path));
+    let file = file.filter(|entry| entry.metadata.is_file());
+    file.and_then(|entry| beginning(&entry.path, LONGEST).ok()).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -187,5 +183,19 @@ mod tests {
         check("web", Some(9), Ok((9, 0)));
         check("nobody", None, Err("unable to find user nobody: no matching entries in passwd file"));
         check("", None, Err("container has runAsNonRoot and image will run as root"));
+    }
+
+    #[test]
+    fn linked_passwd_and_group_are_followed_within_the_image() {
+        let layer = tempfile::tempdir().unwrap();
+        for (name, text) in [("passwd", "app:x:1234:4321::/:\n"), ("group", "media:x:50:app\n")] {
+            ["etc", "store"].iter().for_each(|path| std::fs::create_dir_all(layer.path().join(path)).unwrap());
+            std::fs::write(layer.path().join("store").join(name), text).unwrap();
+            std::os::unix::fs::symlink(format!("/store/{name}"), layer.path().join("etc").join(name)).unwrap();
+        }
+        for user in ["app", "1234"] {
+            let found = resolve(&UserWish { of_image: user.into(), ..UserWish::default() }, &[layer.path().to_owned()]);
+            assert_eq!(found.unwrap(), User { uid: 1234, gid: 4321, additional: vec![4321, 50] });
+        }
     }
 }

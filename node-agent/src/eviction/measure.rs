@@ -9,10 +9,11 @@ use cap_std::fs::{Dir, MetadataExt};
 use xebec_node_plan::eviction::storage::{StorageUsage, on_disk};
 use xebec_node_plan::eviction::thresholds::{Room, Signal};
 
-use crate::containerd::DiskUse;
+use crate::containerd::{DiskUse, copied_bytes};
 use crate::facts::{memory_room, process_room, rooms_of_disk};
 use crate::node::Node;
 use crate::pods::PodView;
+use crate::volumes::image_scratch;
 
 /// What is left of everything; what cannot be measured is left out.
 pub(super) fn rooms(node: &Node) -> BTreeMap<Signal, Room> {
@@ -56,7 +57,7 @@ pub(crate) struct PodDisk {
 
 /// What a container has there.
 pub(crate) struct ContainerDisk {
-    /// Of its root file system, what is not its image's.
+    /// Of its root file system and its image's volumes, what is not its image's.
     pub(crate) changes: DiskUse,
     pub(crate) logs: DiskUse,
 }
@@ -81,20 +82,32 @@ pub(crate) async fn disk_use(node: &Node, view: &PodView) -> PodDisk {
         let observed = view.observed.borrow();
         observed.containers.iter().map(|(name, record)| (name.clone(), record.instance_id().cloned())).collect()
     };
+    let directory = super::volumes(node, desired.pod.metadata.uid.as_deref().unwrap_or_default());
     let mut containers = BTreeMap::new();
     for (name, id) in instances {
         let changes = match id {
-            Some(id) => node.runtime.disk_use(&id).await.unwrap_or_default(),
+            Some(id) => {
+                let in_volumes = written_to_image_volumes(image_scratch(&directory, &id)).await;
+                node.runtime.disk_use(&id).await.unwrap_or_default().and(in_volumes)
+            }
             None => DiskUse::default(),
         };
         let logs = count(vec![node.logs.directory(&desired.pod, &name)]).await;
         let logs = logs.into_iter().fold(DiskUse::default(), DiskUse::and);
         containers.insert(name, ContainerDisk { changes, logs });
     }
-    let directory = super::volumes(node, desired.pod.metadata.uid.as_deref().unwrap_or_default());
     let names: Vec<String> = on_disk(desired.spec()).map(|volume| volume.name.clone()).collect();
     let volumes = count(names.iter().map(|name| directory.join(name)).collect()).await;
     PodDisk { containers, volumes: names.into_iter().zip(volumes).collect() }
+}
+
+async fn written_to_image_volumes(scratch: PathBuf) -> DiskUse {
+    if !scratch.exists() {
+        return DiskUse::default();
+    }
+    let copied = copied_bytes(&scratch);
+    let all = count(vec![scratch]).await.into_iter().fold(DiskUse::default(), DiskUse::and);
+    DiskUse { bytes: all.bytes.saturating_sub(copied), ..all }
 }
 
 /// What directories take up; one that cannot be read takes nothing.

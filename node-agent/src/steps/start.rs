@@ -35,7 +35,7 @@ use crate::facts;
 use crate::logs::{LogKey, Pump};
 use crate::node::now;
 use crate::removal::remove_tree;
-use crate::volumes::{self, VolumeError, bind_mounts, devices, env_files, give_users};
+use crate::volumes::{self, VolumeError, bind_mounts, devices, env_files, give_users, image_scratch};
 
 /// Where programs look for memory that they share; the containers of a pod see the same.
 const SHARED_MEMORY: &str = "/dev/shm";
@@ -131,11 +131,6 @@ pub fn container_id(uid: &str, container: &str, attempt: u32) -> String {
 /// Where an instance's FIFO of a stream lies.
 pub fn fifo(pod: &PodContext, container: &str, attempt: u32, stream: &str) -> PathBuf {
     pod.directory().join("fifo").join(format!("{container}-{attempt}.{stream}"))
-}
-
-/// Where an instance keeps what it writes to the volumes of its image: beside the pod's volumes, whose names have no dot.
-fn scratch(pod: &PodContext, id: &str) -> PathBuf {
-    pod.volumes().join(".image").join(id)
 }
 
 /// Where an instance leaves its termination message.
@@ -292,7 +287,7 @@ async fn forget_before(pod: &PodContext, container: &str, next: u32) {
     if let Err(error) = pod.node.runtime.delete(&id).await {
         tracing::warn!(error = chain(&error), "an old instance of a container could not be deleted");
     }
-    if let Err(error) = remove_tree(&scratch(pod, &id)) {
+    if let Err(error) = remove_tree(&image_scratch(&pod.volumes(), &id)) {
         tracing::warn!(%error, "what an old instance wrote to volumes of its image could not be removed");
     }
     for stream in ["in", "out", "err"] {
@@ -327,7 +322,7 @@ fn specification(
     let mut mounts = mounts(pod, container, &env)?;
     let security = Security { selinux: selinux::label(pod, container, &mounts)?, ..security(spec, container) };
     let id = container_id(pod.uid(), &container.name, attempt);
-    let scratch = security.read_only_root.then(|| scratch(pod, &id));
+    let scratch = Some(image_scratch(&pod.volumes(), &id));
     let namespaces = NamespacePaths { processes: context.processes, ..sandbox::own(pod).paths(&pod.namespaces()) };
     if let Some(users) = &namespaces.users {
         mounts = give_users(&pod.volumes(), &container.name, mounts, users)?;
@@ -387,17 +382,18 @@ fn mounts(pod: &PodContext, container: &Container, env: &[(String, String)]) -> 
         _ => volumes::shared_memory(&pod.volumes())?,
     };
     let message_path = container.termination_message_path.as_deref().unwrap_or("/dev/termination-log");
+    let is_read_only = container.security_context.as_ref().and_then(|own| own.read_only_root_filesystem) == Some(true);
     let own = [
-        (pod.file("hosts"), "/etc/hosts"),
-        (pod.file("hostname"), "/etc/hostname"),
-        (pod.file("resolv.conf"), "/etc/resolv.conf"),
-        (message, message_path),
-        (shared_memory, SHARED_MEMORY),
+        (pod.file("hosts"), "/etc/hosts", false),
+        (pod.file("hostname"), "/etc/hostname", is_read_only),
+        (pod.file("resolv.conf"), "/etc/resolv.conf", is_read_only),
+        (message, message_path, false),
+        (shared_memory, SHARED_MEMORY, false),
     ];
-    for (source, destination) in own {
+    for (source, destination, read_only) in own {
         if !mounts.iter().any(|mount| mount.is_at(destination)) {
             let destination = destination.to_owned();
-            mounts.push(Mount { source, destination, propagation: "rprivate", ..Mount::default() });
+            mounts.push(Mount { source, destination, read_only, propagation: "rprivate", ..Mount::default() });
         }
     }
     Ok(mounts)

@@ -1,9 +1,11 @@
 //! An image archive made of the machine's own static busybox.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use xebec_proto::token::hex;
 
 /// Writes a Docker archive of busybox under this name.
 pub(super) fn write_busybox(path: &Path, name: &str) {
@@ -13,18 +15,43 @@ pub(super) fn write_busybox(path: &Path, name: &str) {
 
 /// The same of an image that says otherwise how it is run.
 pub(super) fn write_image(path: &Path, name: &str, config: &Value) {
-    let layer = layer();
-    let digest: String = Sha256::digest(&layer).iter().map(|byte| format!("{byte:02x}")).collect();
-    let config = json!({
-        "architecture": "amd64", "os": "linux", "config": config,
-        "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{digest}")]},
-    });
-    let manifest = json!([{"Config": "config.json", "RepoTags": [name], "Layers": ["layer/layer.tar"]}]);
+    write_images(path, &[layer()], &BTreeMap::from([(name.to_owned(), (config.clone(), 1))]));
+}
+
+/// Writes an archive of images by their names, each with its configuration and the number of `layers` that it has.
+pub(super) fn write_images(path: &Path, layers: &[Vec<u8>], images: &BTreeMap<String, (Value, usize)>) {
     let mut tar = tar::Builder::new(Vec::new());
-    append(&mut tar, "config.json", config.to_string().as_bytes(), 0o644);
-    append(&mut tar, "layer/layer.tar", &layer, 0o644);
-    append(&mut tar, "manifest.json", manifest.to_string().as_bytes(), 0o644);
+    let files: Vec<String> = (0..layers.len()).map(|number| format!("{number}/layer.tar")).collect();
+    files.iter().zip(layers).for_each(|(file, layer)| append(&mut tar, file, layer, 0o644));
+    let digests: Vec<String> = layers.iter().map(|layer| format!("sha256:{}", hex(&Sha256::digest(layer)))).collect();
+    let mut manifest = Vec::new();
+    for (number, (name, (config, count))) in images.iter().enumerate() {
+        let rootfs = json!({"type": "layers", "diff_ids": digests[..*count]});
+        let config = json!({"architecture": "amd64", "os": "linux", "config": config, "rootfs": rootfs});
+        let file = format!("{number}.json");
+        append(&mut tar, &file, config.to_string().as_bytes(), 0o644);
+        manifest.push(json!({"Config": file, "RepoTags": [name], "Layers": files[..*count]}));
+    }
+    append(&mut tar, "manifest.json", json!(manifest).to_string().as_bytes(), 0o644);
     std::fs::write(path, tar.into_inner().unwrap()).unwrap();
+}
+
+/// A layer in which /etc/passwd and /etc/group are links, as in images built by Nix.
+pub(super) fn linked_users() -> Vec<u8> {
+    let mut tar = tar::Builder::new(Vec::new());
+    append(&mut tar, "store/passwd", b"root:x:0:0::/:/bin/sh\napp:x:1234:4321::/:/bin/sh\n", 0o644);
+    append(&mut tar, "store/group", b"root:x:0:\naudio:x:60:app\n", 0o644);
+    link(&mut tar, "etc/passwd", "/store/passwd");
+    link(&mut tar, "etc/group", "../store/group");
+    tar.into_inner().unwrap()
+}
+
+fn link(tar: &mut tar::Builder<Vec<u8>>, path: &str, target: &str) {
+    let mut header = tar::Header::new_gnu();
+    header.set_entry_type(tar::EntryType::Symlink);
+    header.set_size(0);
+    header.set_mode(0o777);
+    tar.append_link(&mut header, path, target).unwrap();
 }
 
 /// A layer of one file.
@@ -64,11 +91,7 @@ pub(super) fn layer() -> Vec<u8> {
     for applet in
         ["sh", "sleep", "cat", "echo", "id", "hostname", "stty", "kill", "true", "false", "env", "ls", "httpd", "wc"]
     {
-        let mut header = tar::Header::new_gnu();
-        header.set_entry_type(tar::EntryType::Symlink);
-        header.set_size(0);
-        header.set_mode(0o777);
-        tar.append_link(&mut header, format!("bin/{applet}"), "busybox").unwrap();
+        link(&mut tar, &format!("bin/{applet}"), "busybox");
     }
     append(&mut tar, "data/seed", b"seed\n", 0o644);
     append(&mut tar, "etc/passwd", b"root:x:0:0::/:/bin/sh\nweb:x:101:102::/:/bin/sh\n", 0o644);

@@ -148,3 +148,21 @@ pub(super) fn config_map(name: &str, data: &serde_json::Value) -> Reference {
         json: object.to_string().into_bytes().into(),
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_volume_of_an_image_can_carry_an_overlay_and_counts_as_written() {
+    let Some(machine) = Machine::start("dind").await else { return };
+    let mut stage = machine.stage().await;
+    let mut container = shell("sleep 1000");
+    container["securityContext"] = json!({"privileged": true});
+    stage.assign(&pod("dind", &json!({"containers": [container], "terminationGracePeriodSeconds": 0}))).await;
+    stage.until("dind", "it runs", |observed| observed.any_running()).await;
+    let script = "cd /data; mkdir upper work merged; head -c 2000000 /dev/zero > large; \
+        mount -t overlay -o lowerdir=/bin,upperdir=upper,workdir=work overlay merged && cat seed";
+    assert_eq!(exec(&stage, "dind", script).await, ("seed\n".to_owned(), Some(0)));
+    let used = crate::eviction::disk_use(&stage.node, &stage.pods.view("dind").unwrap()).await;
+    assert!(used.total().bytes >= 2_000_000);
+    stage.remove("dind").await;
+    stage.until_gone("dind").await;
+    machine.end(stage).await;
+}
