@@ -11,9 +11,12 @@ use cap_std::ambient_authority;
 use cap_std::fs::Dir;
 use uuid::Uuid;
 
-/// Removes a directory with all that is in it; one that is not there is removed. Nothing may be mounted in it, and its own name lies
-/// where only the agent writes. Blocking.
+/// Removes a directory with all that is in it; one that is not there is removed. It fails at a mount point inside, and leaves what is
+/// mounted there. If `path` is a link, only the link is removed. Its own name lies where only the agent writes. Blocking.
 pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
+    if path.is_symlink() {
+        return std::fs::remove_file(path);
+    }
     match Dir::open_ambient_dir(path, ambient_authority()) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => empty(&opened?)?,
@@ -102,5 +105,26 @@ mod tests {
         assert!(!tree.exists());
         assert!(outside.path().join("kept").exists(), "what a link leads to stays");
         remove_tree(&tree).unwrap();
+    }
+
+    #[test]
+    fn a_link_in_place_of_the_directory_is_removed_alone() {
+        let place = tempfile::tempdir().unwrap();
+        let (link, kept) = (place.path().join("link"), place.path().join("disk/kept"));
+        std::fs::create_dir_all(&kept).unwrap();
+        std::os::unix::fs::symlink("disk", &link).unwrap();
+        remove_tree(&link).unwrap();
+        assert!(kept.exists() && !link.is_symlink());
+    }
+
+    #[test]
+    fn removal_stops_at_a_mount_point() {
+        crate::volumes::apart(|place| {
+            let (disk, inside) = (place.join("disk"), place.join("tree/a/b"));
+            [&disk.join("kept"), &inside].iter().for_each(|path| std::fs::create_dir_all(path).unwrap());
+            nix::mount::mount(Some(&disk), &inside, None::<&str>, nix::mount::MsFlags::MS_BIND, None::<&str>).unwrap();
+            assert_eq!(remove_tree(&place.join("tree")).unwrap_err().kind(), ErrorKind::ResourceBusy);
+            assert!(disk.join("kept").exists());
+        });
     }
 }

@@ -35,6 +35,8 @@ pub(crate) struct StaticPods {
     told: BTreeSet<String>,
     /// Why the last look saw nothing, if so.
     trouble: Option<String>,
+    /// The file system on which manifests were last seen.
+    device: Option<u64>,
 }
 
 impl StaticPods {
@@ -42,7 +44,7 @@ impl StaticPods {
     pub(crate) fn new(node: Arc<Node>, pods: Pods) -> StaticPods {
         let present = present(&pods).into_iter().filter(|(desired, _)| !desired.is_leaving());
         let files = Files::of(present.filter_map(|(desired, observed)| Some((observed.file?, desired.pod.clone()))));
-        StaticPods { node, pods, files, told: BTreeSet::new(), trouble: None }
+        StaticPods { node, pods, files, told: BTreeSet::new(), trouble: None, device: None }
     }
 
     /// Looks until the agent stops. Without a directory there is nothing to see: what was there before goes.
@@ -57,7 +59,8 @@ impl StaticPods {
     }
 
     pub(crate) fn look(&mut self) {
-        let found = self.node.config.pod_manifest_path.as_deref().map_or_else(|| Ok(BTreeMap::new()), list);
+        let path = self.node.config.pod_manifest_path.clone();
+        let found = path.map_or_else(|| Ok(BTreeMap::new()), |path| self.list(&path));
         let trouble = found.as_ref().err().map(ToString::to_string);
         if let Some(error) = trouble.as_ref().filter(|_| trouble != self.trouble) {
             tracing::warn!(error, "the directory of static pods cannot be read: they stay as they are");
@@ -68,6 +71,21 @@ impl StaticPods {
             due.iter().for_each(|file| self.read(file));
         }
         self.act();
+    }
+
+    /// Only the removal of a file ends its pod. A directory that is missing, or empty because it was unmounted, says nothing.
+    fn list(&mut self, path: &Path) -> io::Result<BTreeMap<PathBuf, Stamp>> {
+        let has_pods_inside = self.files.pods().iter().any(|(file, _)| file.parent() == Some(path));
+        let metadata = match std::fs::metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !has_pods_inside => return Ok(BTreeMap::new()),
+            metadata => metadata?,
+        };
+        let files = list(path, &metadata)?;
+        if files.is_empty() && has_pods_inside && self.device.is_some_and(|device| device != metadata.dev()) {
+            return Err(io::Error::other("it is empty, and on another file system than before"));
+        }
+        self.device = Some(metadata.dev());
+        Ok(files)
     }
 
     fn read(&mut self, file: &Path) {
@@ -125,22 +143,19 @@ fn present(pods: &Pods) -> Vec<(Arc<Desired>, Observed)> {
     all.map(|view| (view.desired.borrow().clone(), view.observed.borrow().clone())).collect()
 }
 
-/// The files of a directory, or the one file. A path where nothing is has none.
-fn list(path: &Path) -> io::Result<BTreeMap<PathBuf, Stamp>> {
-    let metadata = match std::fs::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
-        metadata => metadata?,
-    };
+/// The files of a directory, or the one file.
+fn list(path: &Path, metadata: &std::fs::Metadata) -> io::Result<BTreeMap<PathBuf, Stamp>> {
     if metadata.is_file() {
-        return Ok(BTreeMap::from([(path.to_owned(), stamp(&metadata))]));
+        return Ok(BTreeMap::from([(path.to_owned(), stamp(metadata))]));
     }
     let mut files = BTreeMap::new();
     for entry in std::fs::read_dir(path)? {
         let path = entry?.path();
-        // It may have gone meanwhile, or lead nowhere.
-        let metadata = std::fs::metadata(&path).ok().filter(std::fs::Metadata::is_file);
-        if let Some(metadata) = metadata.filter(|_| is_manifest(&path)) {
-            files.insert(path, stamp(&metadata));
+        // A link that leads nowhere, or a file that cannot be examined, has not been removed.
+        let stamp =
+            std::fs::metadata(&path).map_or(Some(Stamp::default()), |found| found.is_file().then(|| stamp(&found)));
+        if let Some(stamp) = stamp.filter(|_| is_manifest(&path)) {
+            files.insert(path, stamp);
         }
     }
     Ok(files)

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Container, Pod, PodSpec, Secret};
 use xebec_api::pod::{Reference, Referent, references};
 use xebec_api::storage::own_drivers;
 use xebec_api::trust_bundle::means;
@@ -49,9 +49,33 @@ pub struct References {
     handler: Option<String>,
     /// The masters have found that the pod's node selector or affinity does not mean this node.
     pub means_other_nodes: bool,
+    /// No master has sent the pod since the agent started: what is absent here is unknown, not missing.
+    is_pending: bool,
 }
 
 impl References {
+    /// Those of a pod that the agent has adopted, until a master sends it.
+    pub fn pending() -> References {
+        References { is_pending: true, ..References::default() }
+    }
+
+    /// Whether the pod's volumes cannot be created or updated yet, because their sources are unknown.
+    pub fn are_awaited(&self, pod: &Pod) -> bool {
+        if !self.is_pending {
+            return false;
+        }
+        let volumes = pod.spec.as_ref().and_then(|spec| spec.volumes.clone());
+        let name = pod.metadata.name.as_deref().unwrap_or_default();
+        let named = references::of(name, &PodSpec { volumes, ..PodSpec::default() });
+        named.iter().any(|one| one.to != Referent::ServiceAccount)
+    }
+
+    /// The same for the environment of a container. An optional variable would silently be left out.
+    pub fn are_awaited_by(&self, container: &Container) -> bool {
+        let alone = || PodSpec { containers: vec![container.clone()], ..PodSpec::default() };
+        self.is_pending && references::of("", &alone()).iter().any(|one| one.to != Referent::ServiceAccount)
+    }
+
     /// Sets a ConfigMap's contents.
     pub fn put_config_map(&mut self, name: &str, object: &ConfigMap) {
         let text = object.data.iter().flatten().map(|(key, value)| (key.clone(), value.clone().into_bytes()));

@@ -67,7 +67,7 @@ pub enum VolumeLocation {
 /// A claim gives no files to mount.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClaimError {
-    /// It has no volume yet, or no master has told of it.
+    /// It has no volume yet.
     #[error("error processing PVC {0}: PVC is not bound")]
     Unbound(String),
     /// A pod's own claim is somebody else's.

@@ -20,10 +20,8 @@ use crate::containerd::{ContainerInfo, RuntimeError, TaskState};
 use crate::facts::{note_boot, retry_timeouts};
 use crate::network::NetworkError;
 use crate::node::{Node, now};
-use crate::removal::remove_tree;
-use crate::sandbox::{SandboxError, unpin};
 use crate::steps::{PodContext, image_volumes, sandbox};
-use crate::volumes::{nfs, take_down};
+use crate::volumes::nfs;
 
 /// Pods cannot be taken up.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +36,7 @@ pub enum AdoptError {
 
 /// Takes up what is there; gives the number of pods.
 pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
+    super::orphans::directories(node)?;
     let saved = read_all(node, note_boot(node));
     node.network.adopt(&addresses(&saved)).await?;
     sweep(node, &saved).await?;
@@ -75,6 +74,7 @@ fn revived(node: &Arc<Node>, mut saved: SavedPod, has_rebooted: bool) -> SavedPo
     saved.observed.adopted();
     let desired = Desired { pod: saved.pod.clone(), removed: false, references: References::default() };
     let context = PodContext { node: node.clone(), desired: Arc::new(desired), addresses: None };
+    sandbox::recover_at_start(&context, &saved.observed);
     let pinned = sandbox::own(&context).are_pinned(&context.namespaces());
     let [has_sandbox, has_volumes] =
         [&saved.observed.sandbox, &saved.observed.volumes].map(|part| *part == Preparation::Ready);
@@ -104,7 +104,7 @@ fn addresses(saved: &BTreeMap<String, SavedPod>) -> Vec<(String, IpAddr)> {
     live.filter_map(|(uid, pod)| Some((uid.clone(), pod.observed.address?))).collect()
 }
 
-/// Removes containers, pins, mounts, cgroups, FIFOs and logs that belong to no pod.
+/// Removes containers, mounts, cgroups and FIFOs that belong to no pod. Directories and logs wait for the masters (`orphans`).
 async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(), AdoptError> {
     let known: BTreeSet<String> = saved.values().flat_map(instances).collect();
     for container in retry_timeouts(|| node.runtime.list()).await? {
@@ -112,11 +112,6 @@ async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(
             take_up(node, &container);
         } else if let Err(error) = node.runtime.delete(&container.id).await {
             tracing::warn!(id = %container.id, error = chain(&error), "a container of no pod could not be deleted");
-        }
-    }
-    for directory in strays(&node.layout.pods(), saved) {
-        if let Err(error) = remove(&directory) {
-            tracing::warn!(path = %directory.display(), error = chain(&error), "files of no pod could not be removed");
         }
     }
     // Together, for a server that is silent holds up each for a while.
@@ -129,7 +124,7 @@ async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(
             tracing::debug!(path = %directory.display(), %error, "the pipes of a command could not be removed");
         }
     }
-    node.logs.sweep(|uid| saved.contains_key(uid));
+    node.logs.sweep(|uid| node.layout.pod(uid).exists());
     Ok(())
 }
 
@@ -147,13 +142,6 @@ fn instances(pod: &SavedPod) -> Vec<String> {
     let newest = records.filter_map(ContainerRecord::instance_id).cloned();
     let uid = pod.pod.metadata.uid.as_deref().unwrap_or_default();
     newest.chain(pod.pod.spec.iter().flat_map(|spec| image_volumes::ids(uid, spec))).collect()
-}
-
-fn remove(directory: &Path) -> Result<(), SandboxError> {
-    unpin(&directory.join("ns"))?;
-    let failed = |source| SandboxError::File { operation: "remove", path: directory.to_owned(), source };
-    take_down(&directory.join("volumes")).map_err(|error| failed(std::io::Error::other(error)))?;
-    remove_tree(directory).map_err(failed)
 }
 
 async fn unmount(directory: &Path) {

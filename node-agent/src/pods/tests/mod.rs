@@ -14,3 +14,4 @@ mod runtimes;
 mod shutdown;
 mod stage;
 mod static_pods;
+mod unknown;

@@ -107,3 +107,24 @@ async fn another_agent_goes_on_and_a_shutdown_ends_them_for_a_while() {
     assert!(runtime.log().iter().any(|line| line == "create web 1"), "{:?}", runtime.log());
     stage.close().await;
 }
+
+#[tokio::test]
+async fn a_missing_directory_or_a_dangling_link_ends_no_pod() {
+    let directory = tempfile::tempdir().unwrap();
+    let (manifests, away) = (directory.path().join("manifests"), directory.path().join("away"));
+    std::fs::create_dir(&manifests).unwrap();
+    write(directory.path(), "one");
+    let stage = Stage::open(directory.path(), "xebec-fake", Arc::new(FakeRuntime::new(&["busybox"]))).await;
+    let mut files = StaticPods::new(stage.node.clone(), stage.pods.clone());
+    let uids = look_until(&mut files, &stage, |uids| uids.len() == 1).await;
+    std::fs::rename(&manifests, away).unwrap();
+    (0..3).for_each(|_| files.look());
+    assert_eq!(running(&stage), uids);
+    std::fs::create_dir(&manifests).unwrap();
+    std::os::unix::fs::symlink("nowhere", manifests.join("web.yaml")).unwrap();
+    (0..3).for_each(|_| files.look());
+    assert_eq!(running(&stage), uids);
+    std::fs::remove_file(manifests.join("web.yaml")).unwrap();
+    look_until(&mut files, &stage, |_| stage.pods.view(&uids[0]).is_none()).await;
+    stage.close().await;
+}

@@ -1,0 +1,52 @@
+//! Directories of pods whose record cannot be read: after a power cut, or on a failing disk.
+//!
+//! A missing record does not mean that the pod is gone. Its `emptyDir` volumes and logs are kept, and the pod uses them again when the masters
+//! send it. They are removed only when the masters' complete list lacks the pod.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use crate::containerd::RuntimeError;
+use crate::node::Node;
+use crate::removal::remove_tree;
+use crate::sandbox::{netns, unpin};
+use crate::volumes::take_down;
+
+/// The uids of all pods that have a directory. If that is unknown, nothing may be taken for an orphan.
+pub(super) fn directories(node: &Node) -> Result<BTreeSet<String>, RuntimeError> {
+    let path = node.layout.pods();
+    let listed = std::fs::read_dir(&path).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
+    match listed {
+        Ok(entries) => {
+            let directories = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+            Ok(directories.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect())
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(BTreeSet::new()),
+        Err(source) => Err(RuntimeError::Io { operation: "list the pods in", path, source }),
+    }
+}
+
+/// Removes the directories, logs and pins of pods that do not exist. Blocking.
+pub(super) fn remove(node: &Node, exists: impl Fn(&str) -> bool) {
+    let Ok(uids) = directories(node) else { return };
+    for uid in uids.iter().filter(|uid| !exists(uid)) {
+        let directory = node.layout.pod(uid);
+        match remove_directory(&directory) {
+            Ok(()) => node.logs.sweep(|other| other != uid.as_str()),
+            Err(error) => {
+                tracing::warn!(path = %directory.display(), %error, "cannot remove the files of a deleted pod")
+            }
+        }
+    }
+    // An older agent does not know these pins, and leaves them when it removes a pod.
+    if let Err(error) = netns::sweep(&node.layout.pods(), &exists) {
+        tracing::warn!(%error, "cannot remove the network namespace of a deleted pod");
+    }
+}
+
+fn remove_directory(directory: &Path) -> io::Result<()> {
+    unpin(&directory.join("ns")).map_err(io::Error::other)?;
+    take_down(&directory.join("volumes")).map_err(io::Error::other)?;
+    remove_tree(directory)
+}
