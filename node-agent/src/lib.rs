@@ -12,6 +12,7 @@ pub mod csi;
 pub mod device_claims;
 pub mod devices;
 pub mod dns;
+mod drift;
 mod eviction;
 pub mod facts;
 mod files;

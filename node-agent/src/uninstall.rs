@@ -24,6 +24,7 @@ use crate::devices;
 use crate::logs::{self, VAR_LOG};
 use crate::network::{self, NetworkError};
 use crate::removal::remove_tree;
+use crate::sandbox::netns;
 use crate::shutdown::logind;
 use crate::volumes::{VolumeError, hide_all, unmount_below};
 
@@ -78,6 +79,7 @@ pub async fn uninstall(marks: &Marks, containerd: Option<&Path>) -> Result<(), U
     }
     logind::forget().map_err(cannot_remove(Path::new(logind::DROP_IN)))?;
     remove_traces(marks, true).await?;
+    netns::remove_directory();
     remove_profile();
     Ok(())
 }
@@ -216,6 +218,7 @@ fn clear(data_dir: &Path) -> Result<(), UninstallError> {
     remove_sockets(&layout.containerd()).map_err(cannot_remove(&layout.containerd()))?;
     crate::dns::standby::clear(data_dir).map_err(cannot_remove(data_dir))?;
     hide_all(&layout.pods())?;
+    netns::sweep(&layout.pods(), |_| false).map_err(cannot_remove(Path::new("/run/netns")))?;
     csi::clear(data_dir)?;
     devices::clear(data_dir).map_err(cannot_remove(data_dir))?;
     mounted(&layout).iter().try_for_each(|directory| unmount_below(directory).map_err(UninstallError::Mount))

@@ -25,6 +25,7 @@ pub fn remove_everything(plan: &Plan) -> Result<()> {
     let directory = plan.directory();
     end_processes(plan)?;
     mounts::unmount_below(&directory)?;
+    mounts::remove_pod_namespaces(&directory)?;
     wait::until("the run's cgroups to be free", PATIENCE, || cgroups::remove_with_prefix(&plan.prefix))?;
     hosts::remove(plan)?;
     if directory.exists() {

@@ -21,6 +21,23 @@ pub(super) fn unmount_below(directory: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Agents also pin their pods' network namespaces in `/run/netns`, under names that end with the pod's uid.
+pub(super) fn remove_pod_namespaces(directory: &Path) -> Result<()> {
+    let inside = |path: &Path| std::fs::read_dir(path).into_iter().flatten().flatten();
+    let hosts = inside(directory).map(|entry| entry.path());
+    let data_dirs = hosts.flat_map(|host| inside(&host).map(|entry| entry.path()).chain([host]));
+    let pods = data_dirs.flat_map(|data_dir| inside(&data_dir.join("pods")));
+    let endings: Vec<String> = pods.map(|pod| format!("-{}", pod.file_name().display())).collect();
+    for pin in inside(Path::new("/run/netns")) {
+        let name = pin.file_name().display().to_string();
+        if name.starts_with("xebec-") && endings.iter().any(|ending| name.ends_with(ending)) {
+            done(umount2(&pin.path(), MntFlags::MNT_DETACH)).with_context(|| format!("unmount {name}"))?;
+            std::fs::remove_file(pin.path()).with_context(|| format!("remove the namespace {name}"))?;
+        }
+    }
+    Ok(())
+}
+
 /// The mounts that there are, the oldest first.
 pub(super) fn mounted_below(directory: &Path) -> Result<Vec<PathBuf>> {
     let table = std::fs::read_to_string("/proc/self/mountinfo").context("read the mount table")?;

@@ -51,7 +51,11 @@ impl Cgroups {
         let memory = memory.into_iter().flat_map(|limit| files::memory(self.unified, limit));
         let processes = self.most.processes.map(files::processes);
         memory.chain(processes).for_each(|setting| self.set(&self.root, &setting));
+        self.weigh_classes(requested);
+    }
 
+    /// Sets what the classes weigh against Guaranteed pods.
+    pub(crate) fn weigh_classes(&self, requested: impl Fn(&str) -> i64) {
         let burstable = self.class(QosClass::Burstable);
         let uids = pods_in(&self.path("cpu", &burstable));
         let requested = uids.iter().map(|uid| requested(uid)).fold(0, i64::saturating_add);
@@ -68,7 +72,7 @@ impl Cgroups {
 
     /// Whether a cgroup uses no more memory than this. With a limit below what is in use, the kernel would end some of it. What is used is
     /// added up only for a limit that is lower than before: of all pods, that takes long.
-    fn fits(&self, cgroup: &str, limit: u64) -> bool {
+    pub(super) fn fits(&self, cgroup: &str, limit: u64) -> bool {
         let file = if self.unified { "memory.max" } else { "memory.limit_in_bytes" };
         let before = files::number(&self.path("memory", cgroup).join(file));
         before.is_some_and(|before| before <= limit)

@@ -14,6 +14,7 @@
 
 mod files;
 mod limits;
+mod repair;
 mod usage;
 
 use std::io;
@@ -78,7 +79,12 @@ impl Cgroups {
 
     /// Where the cgroup of a new container belongs: beside others of its pod, if there are any, else to the pod's class.
     pub fn new_container(&self, uid: &str, class: QosClass, id: &str) -> String {
-        format!("{}/{id}", self.find(uid).unwrap_or_else(|| self.place(uid, class)))
+        Self::container_of(&self.pod_of_class(uid, class), id)
+    }
+
+    /// Where a pod's cgroup is, or belongs if it does not exist.
+    pub(crate) fn pod_of_class(&self, uid: &str, class: QosClass) -> String {
+        self.find(uid).unwrap_or_else(|| self.place(uid, class))
     }
 
     fn find(&self, uid: &str) -> Option<String> {

@@ -126,7 +126,7 @@ impl DriverDouble {
         }
     }
 
-    fn set_mounted(&self, path: &str, is_mounted: bool) {
+    pub(crate) fn set_mounted(&self, path: &str, is_mounted: bool) {
         let _turn = MOUNTING.lock().unwrap();
         let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.into());
         let line = format!("1 1 0:1 / {} rw shared:1 - double double rw\n", real.display());

@@ -18,7 +18,7 @@ use xebec_node_plan::csi::request::{DriverVolume, Growth, Obstacle, requests};
 use xebec_node_plan::pod::action::Desired;
 use xebec_node_plan::volumes::ClaimError;
 
-use super::directories::{failed, make, remove};
+use super::directories::{failed, make, real, remove, table};
 use super::driver::Driver;
 use super::own::shared;
 use super::{Csi, CsiError};
@@ -80,6 +80,22 @@ impl Csi {
             }
         }
         Ok(true)
+    }
+
+    /// Whether a driver was asked for a volume of the pod.
+    pub(crate) fn holds_for(&self, uid: &str) -> bool {
+        !self.held().value().of_pod(uid).is_empty()
+    }
+
+    /// The pods for which a driver has mounted a volume that is no longer mounted, for the pod or for the whole node.
+    pub(crate) fn pods_with_lost_mounts(&self) -> BTreeSet<String> {
+        let Ok(table) = table(&self.mounts) else { return BTreeSet::new() };
+        let held = self.held().value().clone();
+        let is_lost = |asked: &RequestedPath| !asked.is_there(&self.boot, table.has(&real(&asked.path)));
+        let lacks = |uid: &str, volume: HeldVolume| {
+            volume.pods.get(uid).into_iter().flatten().chain(&volume.staged).any(is_lost)
+        };
+        held.pods().into_iter().filter(|uid| held.of_pod(uid).iter().any(|id| lacks(uid, held.get(id)))).collect()
     }
 
     /// Writes down that the pod wants these volumes.

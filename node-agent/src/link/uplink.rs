@@ -176,6 +176,15 @@ impl Uplink {
         self.update(|outbox| outbox.put_event(event));
     }
 
+    /// Takes the events that wait to be sent.
+    #[cfg(test)]
+    pub(crate) fn take_events(&self) -> Vec<v1::NodeEvent> {
+        let messages = self.lock().take_work(&mut super::outbox::Cursor::default()).into_iter();
+        messages
+            .filter_map(|one| if let v1::node_up::Message::Event(event) = one { Some(event) } else { None })
+            .collect()
+    }
+
     /// What the masters said does not fit together. The subscription ends, and with the next one everything is told anew.
     pub fn resubscribe(&self) {
         self.update(Outbox::put_resubscription);

@@ -22,13 +22,18 @@ use xebec_node_plan::references::{ReferenceKind, References, may_show, named_by}
 use xebec_node_plan::volumes::{Attachment, ClaimedVolume};
 use xebec_proto::v1::{self, Reference};
 
+use super::orphans;
 use super::probe_counts::ProbeCounts;
 use super::removals::removals;
+use super::repair::{self, Round};
 use super::state::SavedPod;
 use super::worker::{Inputs, Worker};
 use crate::link::Work;
 use crate::node::{Node, now};
 use crate::streams::Streams;
+
+/// Files of static pods are read after two looks, a second apart.
+const STATIC_PODS_READ: Duration = Duration::from_secs(5);
 
 /// What others may know of a pod.
 #[derive(Clone)]
@@ -64,6 +69,7 @@ impl Handle {
 pub struct Pods {
     node: Arc<Node>,
     images: watch::Receiver<u64>,
+    rounds: watch::Sender<Arc<Round>>,
     stop: CancellationToken,
     tasks: TaskTracker,
     handles: Arc<Mutex<BTreeMap<String, Handle>>>,
@@ -72,12 +78,21 @@ pub struct Pods {
 impl Pods {
     /// No pods yet.
     pub fn new(node: Arc<Node>, images: watch::Receiver<u64>) -> Pods {
-        Pods { node, images, stop: CancellationToken::new(), tasks: TaskTracker::new(), handles: Arc::default() }
+        let rounds = watch::Sender::default();
+        Pods {
+            node,
+            images,
+            rounds,
+            stop: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+            handles: Arc::default(),
+        }
     }
 
     /// Goes on with a pod that another agent process ran.
     pub fn resume(&self, saved: SavedPod) {
-        let desired = Desired { pod: saved.pod, removed: false, references: References::default() };
+        let references = if saved.observed.file.is_some() { References::default() } else { References::pending() };
+        let desired = Desired { pod: saved.pod, removed: false, references };
         self.spawn(0, desired, saved.observed, saved.status);
     }
 
@@ -99,6 +114,7 @@ impl Pods {
         let streams = Streams::new(self.node.clone(), self.clone());
         let (removals, removing) = removals(self.node.clone(), self.stop.clone());
         self.tasks.spawn(removing);
+        self.tasks.spawn(repair::run(self.node.clone(), self.rounds.clone(), self.stop.clone()));
         while let Some(Some(work)) = self.stop.run_until_cancelled(work.recv()).await {
             match work {
                 Work::Pod { revision, pod, references, volumes, device_claims, handler, means_other_nodes } => {
@@ -226,6 +242,17 @@ impl Pods {
         let all = pods.iter().chain(&gone).cloned().collect();
         self.node.csi.keep_only(&all);
         self.node.device_claims.keep_only(&all);
+        self.tasks.spawn(self.clone().remove_orphans());
+    }
+
+    /// The masters have sent all pods of the node. Static pods are known once their files have been read.
+    async fn remove_orphans(self) {
+        let wait = if self.node.config.pod_manifest_path.is_some() { STATIC_PODS_READ } else { Duration::ZERO };
+        if self.stop.run_until_cancelled(tokio::time::sleep(wait)).await.is_none() {
+            return;
+        }
+        let removal = move || orphans::remove(&self.node, |uid| self.lock().contains_key(uid));
+        tokio::task::spawn_blocking(removal).await.expect("removing does not panic, and is not cancelled");
     }
 
     fn refer(&self, reference: &Reference) {
@@ -252,7 +279,8 @@ impl Pods {
         let (published, view) = watch::channel(observed.clone());
         let orders = watch::Sender::new(None);
         let (images, stop) = (self.images.clone(), self.stop.clone());
-        let inputs = Inputs { desired: inputs, images, orders: orders.subscribe(), stop };
+        let inputs =
+            Inputs { desired: inputs, images, orders: orders.subscribe(), rounds: self.rounds.subscribe(), stop };
         let worker = Worker::new(self.node.clone(), inputs, observed, status, published);
         let probes = worker.probes.clone();
         self.lock().insert(uid.clone(), Handle { revision, desired, observed: view, orders, probes });
@@ -329,21 +357,26 @@ fn kind_of(reference: &Reference) -> Option<ReferenceKind> {
     }
 }
 
-/// Sets what was sent; what cannot be read counts as absent.
+/// Sets what was sent. An empty document means that the object does not exist; one that cannot be read changes nothing.
 fn put(references: &mut References, reference: &Reference) {
     if is_trust_bundle(reference) {
         return references.put_trust_bundle(&reference.name, &reference.json);
     }
     let Some(kind) = kind_of(reference) else { return };
     let name = &reference.name;
-    match kind {
-        ReferenceKind::ConfigMap => match serde_json::from_slice::<ConfigMap>(&reference.json) {
-            Ok(object) => references.put_config_map(name, &object),
-            Err(_) => references.remove(kind, name),
-        },
-        ReferenceKind::Secret => match serde_json::from_slice::<Secret>(&reference.json) {
-            Ok(object) => references.put_secret(name, &object),
-            Err(_) => references.remove(kind, name),
-        },
+    if reference.json.is_empty() {
+        return references.remove(kind, name);
+    }
+    let read = match kind {
+        ReferenceKind::ConfigMap => {
+            serde_json::from_slice::<ConfigMap>(&reference.json).map(|object| references.put_config_map(name, &object))
+        }
+        ReferenceKind::Secret => {
+            serde_json::from_slice::<Secret>(&reference.json).map(|object| references.put_secret(name, &object))
+        }
+    };
+    // The error could quote a secret.
+    if read.is_err() {
+        tracing::error!(kind = reference.kind, name, "cannot read an object that a master sent");
     }
 }

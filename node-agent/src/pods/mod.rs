@@ -9,8 +9,10 @@
 mod adopt;
 mod manager;
 mod mounting;
+mod orphans;
 mod probe_counts;
 mod removals;
+mod repair;
 mod state;
 mod worker;
 

@@ -11,10 +11,11 @@ use xebec_node_plan::tokens::Tokens;
 use xebec_node_plan::volumes::ClaimError;
 
 use crate::csi::{Csi, VolumeSelection};
+use crate::drift::{Drift, DriftReport};
 use crate::node::now;
 use crate::plugins::Changes;
-use crate::steps::PodContext;
 use crate::steps::volumes::{MountOutcome, failed, mount};
+use crate::steps::{PodContext, nfs};
 use crate::volumes::VolumeError;
 
 /// Between two times that drivers are asked anew, of those that want it, for what they show changes; and of those that have failed to make
@@ -22,6 +23,8 @@ use crate::volumes::VolumeError;
 const RENEWAL: Duration = Duration::from_secs(60);
 /// Between two looks whether a volume has been attached.
 const ATTACHING: Duration = Duration::from_secs(1);
+/// Between two attempts to mount a volume of a running pod again.
+const RESTORE_RETRY: Duration = Duration::from_secs(5);
 /// As long as a kubelet waits for room for a volume: those of pods that have gone are still being detached.
 const ROOM: Duration = Duration::from_secs(123);
 
@@ -41,6 +44,9 @@ pub(super) struct Mounting {
     /// One round of asking at a time.
     asking: JoinSet<MountOutcome>,
     is_done: bool,
+    /// What is under way mounts volumes of a running pod again.
+    is_restoring: bool,
+    restore_at: Moment,
     /// Before that they are not asked.
     ask_at: Moment,
     renew_at: Moment,
@@ -56,6 +62,8 @@ impl Mounting {
         Mounting {
             asking: JoinSet::new(),
             is_done: false,
+            is_restoring: false,
+            restore_at: Moment::default(),
             ask_at,
             renew_at,
             grow_at,
@@ -107,9 +115,39 @@ impl Mounting {
         self.asking.spawn(mount(pod.clone(), tokens.clone(), wanted));
     }
 
+    /// Mounts the volumes of NFS servers and drivers that another program has unmounted.
+    pub(super) fn restore(&mut self, pod: &PodContext, tokens: &Tokens) {
+        if !self.asking.is_empty() || now() < self.restore_at {
+            return;
+        }
+        self.is_restoring = true;
+        let (pod, tokens, wanted) = (pod.clone(), tokens.clone(), VolumeSelection::Missing);
+        self.asking.spawn(async move {
+            match nfs::mount(&pod).await {
+                Ok(()) => mount(pod, tokens, wanted).await,
+                Err(error) => MountOutcome { wanted, outcome: Err(error) },
+            }
+        });
+    }
+
+    /// The pod goes on running whatever the outcome: its containers have their own mounts.
+    fn report_restored(&mut self, pod: &PodContext, outcome: Result<bool, VolumeError>, now: Moment) {
+        // A driver that claims success without mounting is not asked in a tight loop either.
+        self.restore_at = now.after(RESTORE_RETRY);
+        if matches!(outcome, Ok(false)) {
+            return;
+        }
+        let drift =
+            Drift::new("a volume of an NFS server or a storage driver was unmounted".to_owned(), outcome.map(drop));
+        for (reason, message) in DriftReport::of_mounts().events(vec![drift]) {
+            pod.node.warning(&pod.desired.pod, reason, &message);
+        }
+    }
+
     /// Gives up what is under way.
     pub(super) async fn stop(&mut self) {
         self.asking.shutdown().await;
+        self.is_restoring = false;
     }
 
     /// Waits until drivers have answered. For a pod that lacks volumes also until a driver has come or gone: `None`.
@@ -126,6 +164,10 @@ impl Mounting {
     /// What an answer means for the pod, if anything.
     pub(super) fn take(&mut self, pod: &PodContext, answer: Option<MountOutcome>, now: Moment) -> Option<Event> {
         let Some(MountOutcome { wanted, outcome }) = answer else { return Some(Event::RetryNow) };
+        if std::mem::take(&mut self.is_restoring) {
+            self.report_restored(pod, outcome, now);
+            return None;
+        }
         let lacks_room = matches!(outcome, Err(VolumeError::Claim { source: ClaimError::NoRoom { .. }, .. }));
         self.crowded_since = lacks_room.then(|| self.crowded_since.unwrap_or(now));
         match outcome {

@@ -1,6 +1,7 @@
 //! One pod's task: plans, acts, tells, and waits for something to happen.
 
 mod actions;
+mod repair;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +24,10 @@ use xebec_proto::causes::chain;
 
 use super::mounting::{Mounting, Progress};
 use super::probe_counts::ProbeCounts;
+use super::repair::{PodMounts, Round};
 use super::state::SavedPod;
 use crate::certificates::PodCertificates;
+use crate::drift::DriftReport;
 use crate::link::TokenKeyWatch;
 use crate::node::{Node, now};
 use crate::plugins::Changes;
@@ -42,6 +45,8 @@ pub(super) struct Inputs {
     pub(super) images: watch::Receiver<u64>,
     /// What the node makes of the pod.
     pub(super) orders: watch::Receiver<Option<Event>>,
+    /// Changes when it is time to check the pod's mounts and cgroups.
+    pub(super) rounds: watch::Receiver<Arc<Round>>,
     pub(super) stop: CancellationToken,
 }
 
@@ -67,10 +72,14 @@ pub(super) struct Worker {
     asking: JoinSet<Vec<Answer>>,
     certificates: PodCertificates,
     mounting: Mounting,
+    mounts: PodMounts,
+    mount_report: DriftReport,
+    cgroup_report: DriftReport,
     /// Drivers of devices that pods claim.
     device_drivers: Changes,
     /// How often in a row the pod could not be taken down, and when that is tried again.
     release: (u32, Moment),
+    is_releasing: bool,
     paused: bool,
     /// What the node has promised to all pods.
     promises: watch::Receiver<Promises>,
@@ -111,8 +120,12 @@ impl Worker {
             asking: JoinSet::new(),
             certificates: PodCertificates::new(),
             mounting,
+            mounts: PodMounts::default(),
+            mount_report: DriftReport::of_mounts(),
+            cgroup_report: DriftReport::of_cgroups(),
             device_drivers,
             release: (0, Moment::default()),
+            is_releasing: false,
             paused: false,
             promises,
             probes: ProbeCounts::default(),
@@ -168,6 +181,7 @@ impl Worker {
 
     fn resume(&mut self) {
         let desired = self.inputs.desired.borrow().clone();
+        self.hold_mounts(&self.context(&desired));
         let running = self.observed.containers.iter().filter_map(|(name, record)| {
             Some((name.clone(), record.starts.saturating_sub(1), record.running()?.clone()))
         });
@@ -285,6 +299,10 @@ impl Worker {
                     Some(event) => event,
                     None => return Next::GoOn,
                 }
+            }
+            Ok(()) = self.inputs.rounds.changed() => {
+                self.repair(&desired).await;
+                return Next::GoOn;
             }
             () = tokio::time::sleep(wait) => {
                 self.is_time = true;

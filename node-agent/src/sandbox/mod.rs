@@ -4,6 +4,7 @@
 //! any restart of agent, containerd and containers. A restart of the machine unpins them.
 
 pub mod init;
+pub(crate) mod netns;
 mod users;
 
 use std::fs::File;
@@ -143,6 +144,8 @@ fn set(sysctl: &Sysctl, range: Option<UserRange>) -> Result<(), SandboxError> {
 
 /// Lets the pinned namespaces go; they end with the last process in them. Blocking.
 pub fn unpin(directory: &Path) -> Result<(), SandboxError> {
+    let path = netns::path(directory);
+    netns::remove(&path).map_err(|source| SandboxError::File { operation: "remove", path, source })?;
     let users = users::ranges(directory).into_iter().map(UserRange::file);
     for name in [NET, UTS, IPC].map(str::to_owned).into_iter().chain(users) {
         let path = directory.join(name);
@@ -157,6 +160,33 @@ pub fn unpin(directory: &Path) -> Result<(), SandboxError> {
         files::remove(&path).map_err(|source| SandboxError::File { operation: "remove", path, source })?;
     }
     Ok(())
+}
+
+/// Pins the namespaces whose pins are gone, from a process that is still in them. Returns each pin with the outcome. Blocking.
+pub(crate) fn repin(directory: &Path, own: OwnNamespaces, pid: u32) -> Vec<(PathBuf, io::Result<()>)> {
+    let users = own.paths(directory).users.map(|users| ("user", users.namespace));
+    let pins = own.kinds().into_iter().map(|(name, _)| (name, directory.join(name))).chain(users);
+    let repin = |name: &str, pin: &Path| {
+        if is_in_own_namespace(pid, name) {
+            return Err(io::Error::other("the container has left the pod's namespace"));
+        }
+        std::fs::create_dir_all(directory)?;
+        pin_namespace(Path::new(&format!("/proc/{pid}/ns/{name}")), pin)
+    };
+    pins.filter(|(_, pin)| !is_pinned(pin)).map(|(name, pin)| (pin.clone(), repin(name, &pin))).collect()
+}
+
+/// Whether a process is in a container of this pod: only those have files of the pod's directory mounted. A recorded pid may be another
+/// process's by now.
+pub(crate) fn is_process_of(pid: u32, uid: &str) -> bool {
+    let mounts = std::fs::read(format!("/proc/{pid}/mountinfo")).unwrap_or_default();
+    String::from_utf8_lossy(&mounts).contains(&format!("/{uid}/etc/")) && !is_in_own_namespace(pid, "mnt")
+}
+
+/// Whether a process shares a namespace with the agent.
+fn is_in_own_namespace(pid: u32, name: &str) -> bool {
+    std::fs::read_link(format!("/proc/{pid}/ns/{name}")).ok()
+        == std::fs::read_link(format!("/proc/self/ns/{name}")).ok()
 }
 
 fn is_pinned(path: &Path) -> bool {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Container;
 use xebec_node_plan::env_file::sources;
-use xebec_node_plan::volumes::{VolumeLocation, location};
+use xebec_node_plan::volumes::{VolumeLocation, claim, location};
 
 use super::PodContext;
 use crate::volumes::VolumeError;
@@ -24,6 +24,20 @@ pub async fn mount(pod: &PodContext) -> Result<(), VolumeError> {
         mounted.map_err(of_volume(name))
     });
     join_all(mounts).await.into_iter().collect()
+}
+
+/// Where they are mounted.
+pub(crate) fn mount_points(pod: &PodContext) -> Vec<PathBuf> {
+    // By the links, which need no word from the masters.
+    let names = pod
+        .desired
+        .spec()
+        .volumes
+        .iter()
+        .flatten()
+        .filter(|volume| volume.nfs.is_some() || claim(&pod.desired.pod, volume).is_some());
+    let targets = names.filter_map(|volume| std::fs::read_link(pod.volumes().join(&volume.name)).ok());
+    targets.filter(|target| target.starts_with(directory(pod))).collect()
 }
 
 /// Whether the servers of the container's volumes answer. A runtime that waits for one keeps others from being served.

@@ -7,6 +7,7 @@ use xebec_node_plan::addresses::Addresses;
 use xebec_node_plan::hosts::{LongHostname, asks_cluster, hostname, hosts_file, kernel_name, resolv_conf};
 use xebec_node_plan::nft::HostPort;
 use xebec_node_plan::pod::event::{Event, Problem};
+use xebec_node_plan::pod::observed::Observed;
 use xebec_node_plan::runtimes::{NoRuntime, PodRuntime};
 use xebec_node_plan::sysctls::{Forbidden, sysctls};
 use xebec_node_plan::unserved;
@@ -14,8 +15,9 @@ use xebec_proto::causes::chain;
 
 use super::PodContext;
 use crate::dns;
+use crate::drift::{Drift, DriftReport};
 use crate::network::{NetworkError, NewPod};
-use crate::sandbox::{OwnNamespaces, SandboxError, pin, unpin};
+use crate::sandbox::{OwnNamespaces, SandboxError, is_process_of, netns, pin, repin, unpin};
 
 /// For the node to program who may speak with the pod. It takes a moment; a node that cannot says so elsewhere.
 const PROGRAMMED: Duration = Duration::from_secs(10);
@@ -88,7 +90,7 @@ async fn make(pod: &PodContext, before: Option<PodRuntime>) -> Result<(Option<Po
             programmed.map_err(|_| NetworkError::Unprogrammed)?;
             let (uid, namespace, name) = (pod.uid(), pod.namespace(), pod.name());
             let new = NewPod { uid, namespace, name, spec: pod.desired.spec() };
-            let addresses = pod.node.network.attach(new, &net).await?;
+            let addresses = pod.node.network.attach(new, &published(pod, net).await).await?;
             pod.node.network.publish(pod.uid(), HostPort::of(pod.desired.spec(), addresses))?;
             for address in HostPort::missing(pod.desired.spec(), addresses) {
                 let message =
@@ -100,6 +102,35 @@ async fn make(pod: &PodContext, before: Option<PodRuntime>) -> Result<(Option<Po
     };
     write_files(pod, addresses, &name)?;
     Ok((runtime, addresses))
+}
+
+/// The pod's network namespace in `/run/netns`. Only plugins that run in pods need it there, so the pin `own` will do otherwise.
+async fn published(pod: &PodContext, own: PathBuf) -> PathBuf {
+    let directory = pod.namespaces();
+    let published = tokio::task::spawn_blocking(move || netns::publish(&directory)).await;
+    published.expect("pinning does not panic, and is not cancelled").unwrap_or_else(|error| {
+        tracing::warn!(pod = pod.name(), %error, "cannot pin a network namespace in /run/netns");
+        own
+    })
+}
+
+/// Pins the namespaces of a running pod again after another program has unmounted them. Blocking.
+pub(crate) fn recover(pod: &PodContext, observed: &Observed) -> Vec<Drift> {
+    let (own, directory) = (own(pod), pod.namespaces());
+    if own.are_pinned(&directory) || observed.has_runtime_sandbox() {
+        return Vec::new();
+    }
+    let mut pids = observed.containers.values().filter_map(|record| Some(record.running()?.pid));
+    let Some(pid) = pids.find(|pid| is_process_of(*pid, pod.uid())) else { return Vec::new() };
+    let pins = repin(&directory, own, pid).into_iter();
+    pins.map(|(pin, outcome)| Drift::new(format!("{} was unmounted", pin.display()), outcome)).collect()
+}
+
+/// The same when the agent starts, so that a pod whose containers still run does not count as lost.
+pub(crate) fn recover_at_start(pod: &PodContext, observed: &Observed) {
+    for (reason, message) in DriftReport::of_mounts().events(recover(pod, observed)) {
+        pod.node.warning(&pod.desired.pod, reason, &message);
+    }
 }
 
 /// Which namespaces a pod has of its own.

@@ -99,7 +99,8 @@ async fn ask(pod: &PodContext, key: &TokenKey) -> Result<GrantedToken, TokenErro
     pod.node.tokens.token(&asked).await
 }
 
-fn with_tokens(pod: &PodContext, tokens: &Tokens) -> PodContext {
+/// The pod with the tokens that its volumes show.
+pub(crate) fn with_tokens(pod: &PodContext, tokens: &Tokens) -> PodContext {
     let desired = &pod.desired;
     let references = desired.references.with_tokens(tokens.clone());
     PodContext { desired: Arc::new(Desired { references, ..Desired::clone(desired) }), ..pod.clone() }

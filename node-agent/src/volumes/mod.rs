@@ -40,12 +40,15 @@ pub use env_files::env_files;
 use huge_pages::mount_huge_pages;
 pub use labels::{label_tree, label_volumes};
 pub(crate) use mounts::make_private;
+#[cfg(test)]
+pub(crate) use mounts::tests::apart;
 pub use mounts::{bind_mounts, unmount_below};
 pub use own_users::give_users;
 pub use shown::hide_all;
+pub(crate) use shown::{show_again, shown_places};
 
 /// Beside the volumes, whose names have no dot.
-const SHARED_MEMORY: &str = ".shm";
+pub(crate) const SHARED_MEMORY: &str = ".shm";
 
 /// A volume cannot be made or used.
 #[derive(Debug, thiserror::Error)]
@@ -203,6 +206,26 @@ pub fn prepare(
     Ok(())
 }
 
+/// Creates a volume in memory again, of which nothing is left on the node. Blocking, on a thread of a runtime.
+pub(crate) fn recreate(
+    directory: &Path,
+    node: &VolumeRoots<'_>,
+    volume: &Volume,
+    desired: &Desired,
+    around: &Surroundings<'_>,
+) -> Result<(), VolumeError> {
+    prepare_one(&directory.join(&volume.name), volume, desired, around)?;
+    // Other programs would go on seeing the old one.
+    shown::hide(directory)?;
+    shown::show(directory, node, desired);
+    Ok(())
+}
+
+/// Where the container `id` has the volumes that its image declares: beside the pod's volumes, whose names have no dot.
+pub(crate) fn image_scratch(directory: &Path, id: &str) -> PathBuf {
+    directory.join(".image").join(id)
+}
+
 /// Unmounts all that is in the directory of a pod's volumes, and what shows them elsewhere, so that the directory can be removed. Blocking.
 pub fn take_down(directory: &Path) -> Result<(), VolumeError> {
     shown::hide(directory)?;
@@ -211,8 +234,16 @@ pub fn take_down(directory: &Path) -> Result<(), VolumeError> {
 
 /// Renews what volumes show of ConfigMaps, Secrets and tokens. What has vanished stays as it was. Blocking.
 pub fn refresh(directory: &Path, desired: &Desired, around: &Surroundings<'_>) -> Result<(), VolumeError> {
+    // An optional source that is only unknown would count as deleted, and its files be removed.
+    if desired.references.are_awaited(&desired.pod) {
+        return Ok(());
+    }
     let group = group(desired);
     for volume in desired.spec().volumes.iter().flatten().filter(|volume| is_rendered(volume)) {
+        // Another program has unmounted it: the secret would be written to the disk.
+        if is_secret(volume) && !mounts::is_mount(&directory.join(&volume.name)) {
+            continue;
+        }
         if let Ok(files) = render(volume, &desired.references, around) {
             let mount_points = mount_points(desired.spec(), &volume.name);
             let written = atomic::write(&directory.join(&volume.name), &files, group, &mount_points);

@@ -53,7 +53,7 @@ fn mount_memory(kind: &str, path: &Path, volume: &str, options: &str) -> Result<
 }
 
 /// What lies on another device than its parent directory is a mount of its own.
-fn is_mount(path: &Path) -> bool {
+pub(super) fn is_mount(path: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
     let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev()).ok();
     let around = path.parent().and_then(device);

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::core::v1::Volume;
 use nix::mount::{MsFlags, mount};
@@ -48,6 +48,25 @@ pub(super) fn show(volumes: &Path, node: &VolumeRoots<'_>, desired: &Desired) {
     if let Err(error) = show_at(&pods.join(node.uid).join("volumes"), volumes, desired) {
         tracing::warn!(uid = node.uid, error = chain(&error), "other programs do not find all volumes of a pod");
     }
+}
+
+/// Where the pod's volumes should be shown, and for each whether it is on an NFS server.
+pub(crate) fn shown_places(volumes: &Path, desired: &Desired) -> Vec<(PathBuf, bool)> {
+    let Ok(place) = std::fs::read_link(volumes.join(LINK)) else { return Vec::new() };
+    let shows_itself =
+        |volume: &Volume| root_of(volumes, volume).canonicalize().is_ok_and(|root| place.starts_with(root));
+    let of = |volume: &Volume| {
+        let (plugin, name) =
+            name_of(volume, desired).filter(|(plugin, _)| *plugin != LOCAL || !shows_itself(volume))?;
+        Some((place.join(plugin).join(name), plugin == NFS))
+    };
+    desired.spec().volumes.iter().flatten().filter_map(of).collect()
+}
+
+/// Mounts those of [`shown_places`] that are not mounted. Blocking, on a thread of a runtime.
+pub(crate) fn show_again(volumes: &Path, desired: &Desired) -> Result<(), VolumeError> {
+    let link = volumes.join(LINK);
+    show_at(&std::fs::read_link(&link).map_err(failed("read", &link, LINK))?, volumes, desired)
 }
 
 fn show_at(place: &Path, volumes: &Path, desired: &Desired) -> Result<(), VolumeError> {

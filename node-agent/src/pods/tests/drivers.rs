@@ -313,3 +313,23 @@ async fn a_driver_is_asked_again_for_its_room_and_a_pod_that_finds_none_is_refus
     }
     stage.close().await;
 }
+
+#[tokio::test]
+async fn an_unmounted_volume_is_published_again_and_no_container_starts_without_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
+    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let _running = driver.start();
+    let mut stage = stage(directory.path(), &runtime, false).await;
+    stage.assign(&with_claim("p")).await;
+    let first = stage.until("p", "it runs", Observed::any_running).await;
+    driver.set_mood(Mood::Refusing);
+    driver.set_mounted(&place(directory.path(), "p").display().to_string(), false);
+    runtime.exit(first.container("a").running().unwrap().pid, 1);
+    assert!(stage.until_warning("FailedMountRestore").await.contains("the disk is on fire"));
+    assert_eq!(runtime.log(), ["create a 0"]);
+    driver.set_mood(Mood::Willing);
+    stage.until_warning("MountRestored").await;
+    stage.until("p", "it runs again", |now| now.container("a").restart_count() == 1).await;
+    stage.close().await;
+}

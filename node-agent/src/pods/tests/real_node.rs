@@ -22,6 +22,7 @@ use crate::containerd::{Containerd, Runtime, Settings, Supervisor};
 use crate::images::ImageDirectory;
 
 mod classes;
+mod cri;
 mod debug;
 mod devices;
 mod endurance;
@@ -31,6 +32,7 @@ mod limits;
 mod own;
 mod propagation;
 mod pulls;
+mod repair;
 mod runtime;
 mod selinux;
 mod users;
@@ -74,6 +76,7 @@ impl Drop for Sweeper {
         for pid in self.processes() {
             kill(Pid::from_raw(pid), Signal::SIGKILL).ok();
         }
+        crate::sandbox::netns::sweep(&Layout::new(self.path()).pods(), |_| false).ok();
         let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
         let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
         for point in points.filter(|point| Path::new(point).starts_with(self.path())) {
@@ -90,11 +93,7 @@ impl Machine {
 
     /// The same with a disk of its own for images and containers, of this size.
     async fn start_on(test: &str, disk: Option<&str>) -> Option<Machine> {
-        let containerd = match std::env::var("XEBEC_REAL_CONTAINERD").as_deref() {
-            Ok("1") => PathBuf::from("containerd"),
-            Ok(path) if path.starts_with('/') => PathBuf::from(path),
-            _ => PathBuf::new(),
-        };
+        let containerd = containerd_program();
         if containerd == Path::new("") || !nix::unistd::geteuid().is_root() {
             println!("skipped: {test} needs root, containerd, and XEBEC_REAL_CONTAINERD=1");
             return None;
@@ -146,6 +145,15 @@ impl Machine {
         self.supervisor.shutdown().await;
         assert_eq!(self.directory.processes(), Vec::<i32>::new(), "no process is left");
         cgroups.remove_root().ok();
+    }
+}
+
+/// Empty where none may be run.
+fn containerd_program() -> PathBuf {
+    match std::env::var("XEBEC_REAL_CONTAINERD").as_deref() {
+        Ok("1") => PathBuf::from("containerd"),
+        Ok(path) if path.starts_with('/') => PathBuf::from(path),
+        _ => PathBuf::new(),
     }
 }
 

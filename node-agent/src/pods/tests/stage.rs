@@ -188,6 +188,19 @@ impl Stage {
         }
     }
 
+    /// Waits for a Warning event, and returns its message. Earlier events are discarded.
+    pub(super) async fn until_warning(&self, reason: &str) -> String {
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        loop {
+            let mut events = self.node.uplink.take_events().into_iter();
+            if let Some(event) = events.find(|event| event.reason == reason && event.r#type == "Warning") {
+                return event.message;
+            }
+            assert!(tokio::time::Instant::now() < deadline, "the event {reason} within {PATIENCE:?}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     pub(super) async fn until_gone(&self, uid: &str) {
         let gone = async {
             while self.pods.view(uid).is_some() {

@@ -12,6 +12,7 @@ use xebec_proto::causes::chain;
 
 use super::{Next, Worker};
 use crate::node::now;
+use crate::pods::repair::{PodMounts, Round};
 use crate::steps::start::InstanceContext;
 use crate::steps::{self, PodContext};
 
@@ -28,6 +29,8 @@ impl Worker {
     async fn act(&mut self, desired: &Arc<Desired>, action: Action) -> Next {
         let pod = self.context(desired);
         match action {
+            // After the agent's start, claims, ConfigMaps and Secrets are unknown until a master sends the pod.
+            Action::PrepareVolumes if desired.references.are_awaited(&desired.pod) => self.paused = true,
             // Tried again as soon as there are answers.
             Action::PrepareVolumes if self.ask_for_tokens(&pod) && self.tokens.lacks(desired.spec(), now()) => {
                 self.paused = true;
@@ -74,6 +77,7 @@ impl Worker {
     /// First the devices that the pod claims are made ready. Their drivers may be long in answering: neither the pod's end nor the agent's
     /// waits for that.
     async fn create_sandbox(&mut self, pod: &PodContext) {
+        self.mounts = PodMounts::default();
         if device_claims::claims_any(&pod.desired.pod) {
             self.record(&pod.desired, Event::MountBegun);
         }
@@ -89,6 +93,7 @@ impl Worker {
         };
         self.paused |= events.is_empty();
         events.into_iter().for_each(|event| self.record(&pod.desired, event));
+        self.hold_mounts(pod);
     }
 
     fn running_id(&self, container: &str) -> Option<String> {
@@ -96,6 +101,12 @@ impl Worker {
     }
 
     async fn start(&mut self, pod: &PodContext, container: String, attempt: u32) {
+        let is_awaited =
+            container_of(pod.desired.spec(), &container).is_some_and(|one| pod.desired.references.are_awaited_by(&one));
+        if is_awaited || !self.restore_mounts(pod, &Round::default()).await {
+            self.paused = true;
+            return;
+        }
         let runner = processes::runner(&self.observed, &container);
         let outcome = if container == INIT {
             steps::init::start(pod, attempt, runner).await
@@ -105,6 +116,7 @@ impl Worker {
             let Some(context) = seen.map(|processes| InstanceContext { runner, processes }) else { return };
             steps::start::start(pod, &container, attempt, context, self.observed.container(&container)).await
         };
+        self.hold_mounts(pod);
         if let ContainerEvent::FetchBegun(image) = &outcome.event {
             self.under_way.spawn(steps::image::fetch(pod.clone(), container.clone(), image.clone()));
         }
@@ -166,11 +178,16 @@ impl Worker {
 
     async fn release(&mut self, pod: &PodContext) {
         self.mounting.stop().await;
+        // Nothing is restored from here on, even if taking the pod down fails halfway.
+        (self.mounts, self.is_releasing) = (PodMounts::default(), true);
         let released = steps::release::release(pod, &self.observed);
         // A storage driver may be long in answering. The next agent goes on.
         match self.inputs.stop.run_until_cancelled(released).await {
             None => self.paused = true,
-            Some(Ok(())) => self.record(&pod.desired, Event::Released),
+            Some(Ok(())) => {
+                self.is_releasing = false;
+                self.record(&pod.desired, Event::Released);
+            }
             Some(Err(error)) => {
                 tracing::warn!(pod = pod.name(), error = chain(&error), "a pod could not be taken down; trying again");
                 let failures = self.release.0 + 1;
