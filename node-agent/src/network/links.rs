@@ -12,9 +12,9 @@ use ipnetwork::{IpNetwork, Ipv4Network};
 use nix::sys::socket::SockProtocol;
 use xebec_node_plan::addresses::NodeV6;
 use xebec_node_plan::dns::{LISTEN, LISTEN_V6};
-use xebec_node_plan::encryption::Peer;
+use xebec_node_plan::encryption::{DEVICES, Peer};
 use xebec_node_plan::nft::Endpoint;
-use xebec_node_plan::routes::{self, OVERLAY_DEVICE, POD_DEVICE_GROUP};
+use xebec_node_plan::routes::{self, OVERLAY_DEVICE};
 
 use super::encryption::{self, Encryption};
 use super::host::{Makes, Shared};
@@ -22,7 +22,7 @@ use super::notifications::Subscription;
 use super::overlay::{self, AddressPresence, Overlay};
 use super::pod_devices::Surroundings;
 use super::snapshot::Snapshot;
-use super::wire::{attribute, part};
+use super::wire::{after_header, attribute, part, text};
 use super::{NetworkError, announce, sysctl};
 use crate::link::Uplink;
 
@@ -66,7 +66,7 @@ pub(super) struct Links {
     tunnels: Vec<routes::Peer>,
     presence: AddressPresence,
     subscription: Option<Subscription>,
-    /// The overlay's and the pods' devices, by index.
+    /// The overlay's and WireGuard's devices, by index.
     devices: BTreeSet<u32>,
     has_changed: bool,
 }
@@ -110,7 +110,8 @@ impl Links {
 
     fn read_notifications(&mut self) {
         let Some(subscription) = &mut self.subscription else { return };
-        let is_complete = subscription.drain(|kind, body| self.has_changed |= is_relevant(kind, body, &self.devices));
+        let is_ours = |index: u32| self.devices.contains(&index) || self.shared.pod_devices.has_index(index);
+        let is_complete = subscription.drain(|kind, body| self.has_changed |= is_relevant(kind, body, &is_ours));
         self.has_changed |= !is_complete;
     }
 
@@ -133,7 +134,7 @@ impl Links {
         let mut pods = shared.pod_devices.lock().await;
         // It waits for a change that is under way, such as the removal of an address with its routes.
         let devices = shared.netlink.devices().await?;
-        let ours = devices.iter().filter(|one| one.name == OVERLAY_DEVICE || one.is_in_group(POD_DEVICE_GROUP));
+        let ours = devices.iter().filter(|one| is_tunnel(&one.name));
         self.devices = ours.map(|device| device.index).collect();
         let v6 = shared.v6.borrow().filter(|_| sysctl::has_ipv6());
         let found = self.observe(v6.is_some()).await?;
@@ -231,19 +232,79 @@ impl Links {
     }
 }
 
-/// Neighbours and routes of other devices change all the time on some machines.
-fn is_relevant(kind: u16, body: &[u8], devices: &BTreeSet<u32>) -> bool {
-    /// Where `struct ndmsg` has its device, where `struct rtmsg` has its type, and where that ends.
-    const NEIGHBOUR_DEVICE: usize = 4;
+fn is_tunnel(device: &str) -> bool {
+    device == OVERLAY_DEVICE || DEVICES.contains(&device)
+}
+
+/// Whether a notification may be about damage. Other devices, with their neighbours and routes, change all the time on some machines.
+fn is_relevant(kind: u16, body: &[u8], is_ours: &dyn Fn(u32) -> bool) -> bool {
+    // Offsets in the messages' headers, and their lengths; see `linux/rtnetlink.h`.
+    const DEVICE: usize = 4;
+    const ADDRESS_SCOPE: usize = 3;
     const ROUTE_TYPE: usize = 7;
     const ROUTE_HEADER: usize = 12;
-    let is_ours = |index: Option<[u8; 4]>| index.is_some_and(|index| devices.contains(&u32::from_ne_bytes(index)));
+    const LINK_HEADER: usize = 16;
+    // The attribute that names the device of a sysctl, and its value for those of all devices.
+    const SYSCTL_DEVICE: u16 = 1;
+    const ALL: u32 = u32::MAX;
+    let number = |bytes: Option<&[u8]>| part(bytes?, 0).map(u32::from_ne_bytes);
+    let after = |header: usize, kind: u16| attribute(body.get(header..)?, kind);
+    let is_about_ours = || number(body.get(DEVICE..)).is_some_and(is_ours);
     match kind {
-        libc::RTM_NEWNEIGH | libc::RTM_DELNEIGH => is_ours(part(body, NEIGHBOUR_DEVICE)),
-        libc::RTM_NEWROUTE | libc::RTM_DELROUTE => {
-            let device = attribute(body.get(ROUTE_HEADER..).unwrap_or_default(), libc::RTA_OIF);
-            body.get(ROUTE_TYPE) == Some(&libc::RTN_UNREACHABLE) || is_ours(device.and_then(|index| part(index, 0)))
+        libc::RTM_NEWLINK | libc::RTM_DELLINK => {
+            is_about_ours() || after(LINK_HEADER, libc::IFLA_IFNAME).is_some_and(|name| is_tunnel(text(name)))
         }
-        _ => true,
+        libc::RTM_NEWADDR | libc::RTM_DELADDR => body.get(ADDRESS_SCOPE) != Some(&libc::RT_SCOPE_LINK),
+        libc::RTM_NEWNEIGH | libc::RTM_DELNEIGH => is_about_ours(),
+        libc::RTM_NEWROUTE | libc::RTM_DELROUTE => {
+            body.get(ROUTE_TYPE) == Some(&libc::RTN_UNREACHABLE)
+                || number(after(ROUTE_HEADER, libc::RTA_OIF)).is_some_and(is_ours)
+        }
+        libc::RTM_NEWNETCONF => {
+            number(attribute(after_header(body), SYSCTL_DEVICE)).is_some_and(|index| index == ALL || is_ours(index))
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use nix::sched::{CloneFlags, unshare};
+
+    use super::*;
+
+    /// With the kernel's own notifications, in a network namespace of its own. The agent's device has the index 70.
+    #[test]
+    fn only_changes_of_the_agents_devices_and_of_addresses_start_a_repair() {
+        let test = std::thread::spawn(|| {
+            unshare(CloneFlags::CLONE_NEWNET).expect("network namespaces need root");
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let _entered = runtime.enter();
+            let mut subscription = Subscription::open(SockProtocol::NetlinkRoute, &GROUPS).unwrap();
+            let mut starts_repair = |command: &str| {
+                assert!(Command::new("sh").args(["-ec", command]).status().unwrap().success(), "{command}");
+                let mut found = false;
+                assert!(subscription.drain(|kind, body| found |= is_relevant(kind, body, &|index| index == 70)));
+                found
+            };
+            assert!(!starts_repair("ip link add other type veth peer name peer; ip link set other up"));
+            assert!(!starts_repair(
+                "ip route add 10.1.0.0/24 dev other; echo 1 > /proc/sys/net/ipv4/conf/other/forwarding"
+            ));
+            for command in [
+                "ip link add ours index 70 type veth peer name pod; ip link set ours up",
+                "ip route add 10.2.0.0/24 dev ours",
+                "ip neighbour add 10.2.0.1 lladdr 02:00:00:00:00:01 dev ours",
+                "cd /proc/sys/net/ipv4/conf/ours; echo 2 > rp_filter; echo 1 > rp_filter",
+                "ip route add unreachable 10.3.0.0/24",
+                "ip address add 192.0.2.1/24 dev other",
+                "ip link add xebec-vx type vxlan id 1 dstport 8472",
+            ] {
+                assert!(starts_repair(command), "{command}");
+            }
+        });
+        test.join().unwrap();
     }
 }

@@ -1,14 +1,14 @@
 //! A netlink socket on which the kernel reports changes of this network namespace, whoever makes them.
 
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, setsockopt, socket, sockopt,
 };
 use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
+use tokio::net::UnixDatagram;
 
 use super::wire::frames;
 
@@ -21,7 +21,8 @@ const MOST_DATAGRAMS: usize = 20_000;
 
 /// See the module's documentation.
 pub(super) struct Subscription {
-    socket: AsyncFd<OwnedFd>,
+    /// tokio has no type for netlink sockets. This one only serves to wait for it.
+    socket: UnixDatagram,
     buffer: Vec<u8>,
 }
 
@@ -34,15 +35,17 @@ impl Subscription {
         setsockopt(&socket, sockopt::RcvBufForce, &QUEUE).or_else(|_| setsockopt(&socket, sockopt::RcvBuf, &QUEUE))?;
         let mask = groups.iter().fold(0, |mask, group| mask | (1 << (group - 1)));
         bind(socket.as_raw_fd(), &NetlinkAddr::new(0, mask))?;
-        Ok(Subscription { socket: AsyncFd::with_interest(socket, Interest::READABLE)?, buffer: vec![0; DATAGRAM] })
+        Ok(Subscription { socket: UnixDatagram::from_std(socket.into())?, buffer: vec![0; DATAGRAM] })
     }
 
     /// Waits for notifications; [`Subscription::drain`] must follow. Never ends without a subscription.
     pub(super) async fn wait(subscription: Option<&Subscription>) {
         if let Some(subscription) = subscription
-            && let Ok(mut ready) = subscription.socket.readable().await
+            && subscription.socket.readable().await.is_ok()
         {
-            return ready.clear_ready();
+            // This tells tokio to wait for the next notification.
+            let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
+            return drop(subscription.socket.try_io(Interest::READABLE, drained));
         }
         std::future::pending().await
     }

@@ -62,10 +62,16 @@ impl Overlay<'_> {
         Some(self.node_address).filter(|_| self.presence != AddressPresence::NeverSeen)
     }
 
-    /// The address from which the node connects to a range of Services. Of IPv6 the kernel takes the one on the overlay's device; the node
-    /// may have no other.
-    fn source_for(&self, services: IpAddr) -> Option<IpAddr> {
-        Some(self.node_address).filter(|_| services.is_ipv4() && self.presence == AddressPresence::Present)
+    /// The address from which the node itself sends by a route. For Services of IPv6 the kernel takes the one on the overlay's device;
+    /// the node may have no other.
+    fn source_of(&self, route: OverlayEntry) -> Option<IpAddr> {
+        match route {
+            OverlayEntry::Route { network, .. } => self.addresses().of(Family::of(network)),
+            OverlayEntry::Services { network, .. } => {
+                Some(self.node_address).filter(|_| network.is_ipv4() && self.presence == AddressPresence::Present)
+            }
+            OverlayEntry::Forwarding { .. } | OverlayEntry::Neighbour { .. } => None,
+        }
     }
 }
 
@@ -147,13 +153,12 @@ pub(super) async fn reconcile(
     peers: &[Peer],
 ) -> Result<Vec<String>, NetworkError> {
     let index = netlink.existing(OVERLAY_DEVICE).await?.index;
-    let observed = observe(netlink, index, overlay).await?;
     let subnet_v6 = |peer: &Peer| peer.subnet_v6.filter(|_| overlay.v6.is_some());
     let peers: Vec<Peer> = peers.iter().map(|peer| Peer { subnet_v6: subnet_v6(peer), ..*peer }).collect();
     let services = overlay.services.iter().map(|range| (range.network(), range.prefix()));
     let mut wanted = entries(&peers);
     wanted.extend(services.map(|(network, prefix)| OverlayEntry::Services { network, prefix }));
-    let changes = changes(&observed, &wanted);
+    let changes = changes(&observe(netlink, index, overlay, &wanted).await?, &wanted);
     for change in &changes {
         tracing::debug!(?change, "overlay");
         match *change {
@@ -186,12 +191,12 @@ async fn add(netlink: &Netlink, index: u32, overlay: &Overlay<'_>, entry: Overla
         OverlayEntry::Route { network, prefix, via } => {
             let mut route = route_via(index, (network, prefix), via);
             route.header.flags.insert(RouteFlags::Onlink);
-            let source = overlay.addresses().of(Family::of(network));
+            let source = overlay.source_of(entry);
             route.attributes.extend(source.map(|source| RouteAttribute::PrefSource(source.into())));
             netlink.set_route(route).await
         }
         OverlayEntry::Services { network, prefix } => {
-            netlink.set_route(link_route(network, prefix, index, overlay.source_for(network))).await
+            netlink.set_route(link_route(network, prefix, index, overlay.source_of(entry))).await
         }
     }
 }
@@ -223,7 +228,12 @@ async fn remove(netlink: &Netlink, index: u32, entry: OverlayEntry) -> Result<()
 }
 
 /// What is not asked for in clusters of IPv4 alone costs them nothing.
-async fn observe(netlink: &Netlink, index: u32, overlay: &Overlay<'_>) -> Result<BTreeSet<OverlayEntry>, NetworkError> {
+async fn observe(
+    netlink: &Netlink,
+    index: u32,
+    overlay: &Overlay<'_>,
+    wanted: &BTreeSet<OverlayEntry>,
+) -> Result<BTreeSet<OverlayEntry>, NetworkError> {
     let forwarding = netlink.neighbours(AddressFamily::Bridge).await?;
     let mut neighbours = netlink.neighbours(AddressFamily::Inet).await?;
     let mut routes = netlink.routes(Family::V4).await?;
@@ -238,13 +248,12 @@ async fn observe(netlink: &Netlink, index: u32, overlay: &Overlay<'_>) -> Result
     let forwarding = forwarding.map(|(underlay, mac)| OverlayEntry::Forwarding { mac, underlay });
     let neighbours = neighbours.iter().filter(ours).filter_map(known);
     let neighbours = neighbours.map(|(address, mac)| OverlayEntry::Neighbour { address, mac });
-    // A route to Services with another source counts as missing, and is replaced.
-    let has_wrong_source = |route: &RouteMessage| {
-        let to = |range: &&IpNetwork| destination(route) == Some(range.network());
-        overlay.services.iter().find(to).is_some_and(|range| source(route) != overlay.source_for(range.network()))
+    let route = |message: &RouteMessage| {
+        let entry = observed_route(index, message)?;
+        // One with another source counts as missing, and is replaced. IPv6 keeps a route whose source was removed, without it.
+        (!wanted.contains(&entry) || source(message) == overlay.source_of(entry)).then_some(entry)
     };
-    let routes = routes.iter().filter(|route| !has_wrong_source(route));
-    let routes = routes.filter_map(|message| observed_route(index, message));
+    let routes = routes.iter().filter_map(route);
     Ok(forwarding.chain(neighbours).chain(routes).collect())
 }
 

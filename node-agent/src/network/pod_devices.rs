@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
 use ipnetwork::Ipv6Network;
-use tokio::sync::{Mutex, MutexGuard, Notify};
+use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 use xebec_node_plan::addresses::Addresses;
 use xebec_node_plan::numbers::{addresses, is_number};
 use xebec_node_plan::routes::{host_device, pod_mac};
@@ -40,6 +40,8 @@ struct Pod {
 pub(super) struct PodDevices {
     /// By the names of their devices.
     pods: Mutex<BTreeMap<String, Pod>>,
+    /// The indexes of those devices. Notifications about others, such as those of pods that start or end, cause no repair.
+    indexes: watch::Sender<BTreeMap<String, u32>>,
     /// Pods of an earlier agent wait for their first repair.
     pub(super) adopted: Notify,
 }
@@ -76,16 +78,28 @@ impl PodDevices {
             node_address: is_local.then_some(node),
             refuses_v6: has_no_v6(shared),
         };
-        let mtu = veth::attach(&shared.netlink, netns, &device).await?;
-        let configured = Some((addresses, mtu));
+        let host_end = veth::attach(&shared.netlink, netns, &device).await?;
+        let configured = Some((addresses, host_end.mtu().unwrap_or(mtu)));
         let pod = Pod { number, netns: netns.to_owned(), configured, is_adopted: false, is_reported: false };
         self.pods.lock().await.insert(device.host_name, pod);
+        self.track(&host_end);
         Ok(())
     }
 
     /// The pod's device is not restored any more.
     pub(super) async fn forget(&self, uid: &str) {
-        self.pods.lock().await.remove(&host_device(uid));
+        let name = host_device(uid);
+        self.pods.lock().await.remove(&name);
+        self.indexes.send_modify(|indexes| _ = indexes.remove(&name));
+    }
+
+    fn track(&self, host_end: &Device) {
+        self.indexes.send_modify(|indexes| _ = indexes.insert(host_end.name.clone(), host_end.index));
+    }
+
+    /// Whether this is the device of a connected pod.
+    pub(super) fn has_index(&self, index: u32) -> bool {
+        self.indexes.borrow().values().any(|known| *known == index)
     }
 
     /// Exactly these pods were connected by an earlier agent.
@@ -119,6 +133,7 @@ impl LockedPods<'_> {
                 pod.reconnect(name, around).await?;
                 continue;
             };
+            shared.pod_devices.track(host_end);
             let repaired = pod.repair(host_end, around, &behind_loopback).await;
             // A pod that may delete its own device must not be able to make its node fail.
             if repaired.is_err() && shared.netlink.device_at(host_end.index).await?.is_some() {
@@ -177,7 +192,8 @@ impl Pod {
         };
         let address = device.addresses.first;
         match veth::reattach(&shared.netlink, &self.netns, &device).await {
-            Ok(()) => {
+            Ok(host_end) => {
+                shared.pod_devices.track(&host_end);
                 (self.configured, self.is_reported) = (Some((device.addresses, device.mtu)), false);
                 shared.warnings.restored([format!("device {name} of pod {address}")]);
             }

@@ -52,8 +52,8 @@ impl PodDevice {
     }
 }
 
-/// Connects the namespace at `netns`. Returns the device's MTU, which one that exists already keeps.
-pub(super) async fn attach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<u32, NetworkError> {
+/// Connects the namespace at `netns`. Returns the node's end. A device that exists already keeps its MTU.
+pub(super) async fn attach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<Device, NetworkError> {
     let inside = device.clone();
     let created = namespace::within(netns, move |host| configure_pod(host, inside)).await?;
     if !created {
@@ -68,13 +68,13 @@ pub(super) async fn attach(netlink: &Netlink, netns: &Path, device: &PodDevice) 
     let host_end = netlink.existing(&device.host_name).await?;
     let device = PodDevice { mtu: host_end.mtu().unwrap_or(device.mtu), ..device.clone() };
     configure_host(netlink, &Snapshot::default(), &host_end, &device).await?;
-    Ok(device.mtu)
+    Ok(host_end)
 }
 
 /// Connects a pod again whose device has disappeared from the node. If it was only renamed or moved, the pod still has the other end.
-pub(super) async fn reattach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<(), NetworkError> {
+pub(super) async fn reattach(netlink: &Netlink, netns: &Path, device: &PodDevice) -> Result<Device, NetworkError> {
     namespace::within(netns, |_| async { Netlink::open()?.delete(POD_DEVICE).await }).await?;
-    attach(netlink, netns, device).await.map(drop)
+    attach(netlink, netns, device).await
 }
 
 /// In a new namespace, nobody is reached at loopback. Plugins leave that to whoever calls them.

@@ -42,7 +42,8 @@ fn a_pod_sends_only_from_its_own_addresses() {
     let pass = |senders: &[UdpSocket; 2]| {
         [0, 1].map(|n| arrives(&senders[n], b"?", receivers[n].local_addr().unwrap(), &receivers[n]))
     };
-    assert_eq!(pass(&forged), [true; 2], "older clusters only warn");
+    // The kernel itself checks sources of IPv4 strictly on a device that has no address.
+    assert_eq!(pass(&forged), [false, true], "older clusters only warn");
     n1.expect_warning(
         "pod 10.42.1.1 sends packets from an address that is not its own; set pod-source-addresses=enforce",
     );

@@ -1,8 +1,10 @@
 //! What other programs remove from a node's network comes back, with an event.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use xebec_node_plan::nft::standby::{from_standby, standby_name};
 use xebec_node_plan::routes::host_device;
 use xebec_proto::v1::network_change::Change;
 use xebec_proto::v1::{Announced, NetworkPolicy, PolicyName, PolicyPod};
@@ -36,11 +38,15 @@ impl Shop {
         n2.sync(5, &[]);
         let [client, closed, web] = [Pod::attach(&n1, "client"), Pod::attach(&n1, "closed"), Pod::attach(&n2, "web")];
         n1.change(6, service("web", CLUSTER_IP, &[&web.endpoint()]));
-        let name = Some(PolicyName { namespace: "default".into(), name: "deny".into() });
-        let pods = vec![PolicyPod { uid: closed.uid.clone(), ports: Vec::new() }];
-        n1.tell(7, Change::Policy(NetworkPolicy { name, pods, ingress: true, ..Default::default() }));
+        n1.tell(7, deny_all(&closed));
         Shop { n1, _n2: n2, client, closed }
     }
+}
+
+fn deny_all(pod: &Pod) -> Change {
+    let name = Some(PolicyName { namespace: "default".into(), name: "deny".into() });
+    let pods = vec![PolicyPod { uid: pod.uid.clone(), ports: Vec::new() }];
+    Change::Policy(NetworkPolicy { name, pods, ingress: true, ..Default::default() })
 }
 
 fn works(client: &Pod, closed: &Pod) {
@@ -79,6 +85,36 @@ fn flushing_the_ruleset_fails_no_request_and_opens_no_policy() {
     throughout(|| works(client, closed), || (0..5).for_each(|_| flush()));
     n1.expect_warning("NetworkRepaired: restored what another program had removed or changed: nftables rules");
     assert!(n1.ready());
+}
+
+#[test]
+fn the_standby_tables_follow_every_change_and_come_back_when_their_owner_dies() {
+    let Some(world) = World::new("rj") else { return };
+    let n1 = Node::start(&world, 1);
+    n1.sync_both(5, &[]);
+    let handle = || world.shell(1, "nft --handle list table ip xebec-standby | head -n 1");
+    let before = handle();
+    let a = Pod::attach(&n1, "a");
+    n1.change(6, service("web", CLUSTER_IP, &[&a.endpoint()]));
+    let many: Vec<String> = (1..100).map(|n| format!("10.42.2.{n}:8080")).collect();
+    n1.change_endpoints(7, "web", &many.iter().map(String::as_str).collect::<Vec<_>>(), &[&a.endpoint()]);
+    n1.tell(8, deny_all(&a));
+    let are_equal = || {
+        ["ip xebec", "ip xebec-policy", "ip6 xebec", "ip6 xebec-policy"].iter().all(|table| {
+            let list = |table: &str| world.shell(1, &format!("nft --numeric-priority list table {table} || true"));
+            let listings = [list(table), from_standby(&list(&standby_name(table)))];
+            let [ordinary, copy] = listings.map(|text| text.lines().map(str::to_owned).collect::<BTreeSet<_>>());
+            ordinary == copy
+        })
+    };
+    assert!(are_equal());
+    assert_eq!(handle(), before, "no change has failed and made the agent start over");
+
+    // The only process in the node's namespace that is called so.
+    let owner = r#"for p in $(ip netns pids $(ip netns identify)); do grep -qs interactive$ /proc/$p/cmdline -z && echo $p; done; true"#;
+    let first = world.shell(1, owner);
+    world.shell(1, &format!("kill -9 {}", first.trim().parse::<u32>().unwrap()));
+    eventually(|| world.shell(1, owner) != first && are_equal());
 }
 
 #[test]
@@ -144,7 +180,8 @@ fn devices_addresses_routes_neighbours_and_sysctls_are_restored() {
         println!("{change}");
         let warned = n1.warnings().len();
         world.shell(1, change);
-        eventually(|| world.shell(1, LINKS) == before && n1.warnings().len() > warned);
+        eventually(|| n1.warnings().len() > warned);
+        eventually(|| world.shell(1, LINKS) == before);
     }
     for address in [a.endpoint(), a.endpoint_v6()] {
         assert_eq!(b.ask(&address).unwrap().answerer, "a");
