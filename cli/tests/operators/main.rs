@@ -2,6 +2,7 @@
 
 mod changes;
 mod command_line;
+mod credentials;
 mod developers;
 mod disaster;
 mod first_start;

@@ -113,6 +113,7 @@ async fn a_master_answers_operators() {
     a_role_is_reconciled(&cluster).await;
     the_shell_learns_names(&cluster).await;
     another_master_answers_where_one_is_gone(&cluster).await;
+    a_session_takes_a_new_certificate_from_its_plugin_after_a_401(&cluster).await;
     a_wrong_name_will_do_only_for_who_says_so(&cluster).await;
     cluster.master.shutdown().await;
 }
@@ -257,6 +258,26 @@ async fn another_master_answers_where_one_is_gone(cluster: &Cluster) {
     Kinds::fetch(&Session::open(&connection).await.expect("the other answers")).await.expect("the kinds");
     let alone = Connection { is_fixed: true, ..connection };
     assert!(Session::open(&alone).await.is_err(), "nobody else is asked");
+}
+
+async fn a_session_takes_a_new_certificate_from_its_plugin_after_a_401(cluster: &Cluster) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let [answer, kubeconfig] = ["answer", "config"].map(|name| folder.path().join(name));
+    let give = |status: Value| std::fs::write(&answer, json!({"status": status}).to_string()).expect("written");
+    let text = std::fs::read_to_string(cluster.master.admin_kubeconfig()).expect("a kubeconfig");
+    let mut config: Value = crate::yaml::one(&text).expect("it is YAML");
+    let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "cat", "args": [&answer]});
+    config["users"][0]["user"] = json!({"exec": exec});
+    std::fs::write(&kubeconfig, config.to_string()).expect("written");
+    give(json!({"token": "revoked"}));
+    let connection = Connection { kubeconfig: Some(kubeconfig), ..cluster.connection.clone() };
+    let session = Session::open(&connection).await.expect("it connects");
+    assert!(Kinds::fetch(&session).await.is_err());
+    let admin = crate::kubeconfig::load(&cluster.connection).expect("a kubeconfig");
+    let (chain, key) = admin.proof.certificate.expect("a certificate");
+    let [chain, key] = [chain, key].map(|pem| String::from_utf8(pem).expect("PEM is text"));
+    give(json!({"clientCertificateData": chain, "clientKeyData": key}));
+    Kinds::fetch(&session).await.expect("the new certificate is accepted");
 }
 
 async fn a_wrong_name_will_do_only_for_who_says_so(cluster: &Cluster) {
