@@ -38,6 +38,10 @@ pub(super) fn explain(seen: &PodContext<'_>, container: &str, ended: &Value) -> 
     if ended["reason"] == "OOMKilled" {
         return out_of_memory(seen, container);
     }
+    if ended["reason"] == "NodeShutdown" || ended["reason"] == "NodeRebooted" {
+        let why = format!("container {container} was stopped by a shutdown or reboot of its node");
+        return (why, "`xebec get nodes` shows whether the node is back".to_owned());
+    }
     if let Some(probe) = killing_probe(seen, container) {
         let why = format!("container {container} is stopped because its {probe} probe fails");
         return (why, super::probe::advice(seen, container, probe));
