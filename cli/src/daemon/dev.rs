@@ -25,10 +25,10 @@ use xebec_proto::v1::{CreateTokenRequest, Role};
 
 use super::agent::{KUBELET_DIR, parallel_pulls, registries};
 use super::signals::Signals;
-use super::{host, log};
+use super::{host, log, own_master};
 use crate::args::{Connection, DevArguments, Owner, Span};
 use crate::check::Checks;
-use crate::client::{Kinds, Session};
+use crate::client::Kinds;
 use crate::manifest::{self, Manifest};
 use crate::print::{self, Screen};
 use crate::verbs::logs;
@@ -88,7 +88,7 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
             return Err(error);
         }
     };
-    let for_pods = async { api::open(&Session::open(&connection).await?, listen, address, pods).await }.await;
+    let for_pods = async { api::open(&own_master::open(&connection).await?, listen, address, pods).await }.await;
     let for_pods = for_pods.inspect_err(|error| screen.say(&format!("Pods do not reach the API: {error:#}")));
     let export = format!("export KUBECONFIG={}", kubeconfig.display());
     screen.say(&format!("A cluster of one is ready:\n  {export}\n  xebec get nodes"));
@@ -144,7 +144,7 @@ async fn attend(
 
 /// Waits until the node takes pods. Those that came earlier would be shown as unschedulable on a healthy start.
 async fn node_is_ready(connection: &Connection) -> Result<()> {
-    let session = Session::open(connection).await?;
+    let session = own_master::open(connection).await?;
     let target = session.target(Kinds::fetch(&session).await?.find("nodes")?, None, &host::name()?);
     while !session.find(target.clone()).await?.as_ref().is_some_and(takes_pods) {
         tokio::time::sleep(NODE_POLL).await;
@@ -240,7 +240,7 @@ fn node(arguments: &DevArguments, data_dir: &Path, listen: SocketAddr, address: 
 
 /// Asked of our own master like anybody else would ask.
 async fn token(connection: &Connection) -> Result<String> {
-    let session = Session::open(connection).await?;
+    let session = own_master::open(connection).await?;
     let message = CreateTokenRequest {
         role: Role::Agent.into(),
         ttl_seconds: TOKEN_SECONDS,

@@ -11,6 +11,7 @@ mod kubelet_options;
 pub(crate) mod log;
 mod machine_state;
 pub(crate) mod notify;
+pub(crate) mod own_master;
 pub(crate) mod server;
 mod signals;
 pub(crate) mod snapshots;

@@ -11,7 +11,7 @@ use super::root::Root;
 use super::service;
 use super::settings::{Settings, data_dir};
 use crate::args::{Connection, Span};
-use crate::client::Session;
+use crate::daemon::own_master;
 use crate::verbs::token::invite;
 use crate::{kubeconfig, print};
 
@@ -36,7 +36,7 @@ pub(super) async fn others(settings: &Settings) -> Result<()> {
 pub(super) async fn neighbour(master: &Settings) -> Result<(String, String)> {
     let connection = connection(master);
     let invited = async {
-        let session = Session::open(&connection).await?;
+        let session = own_master::open(&connection).await?;
         let token = invite(&session, Role::Agent, Span(LIFE), MAKER.to_owned()).await?;
         anyhow::Ok((kubeconfig::load(&connection)?.endpoint.url(), token))
     };
@@ -59,7 +59,7 @@ pub(super) fn connection(settings: &Settings) -> Connection {
 }
 
 async fn commands(connection: &Connection) -> Result<(String, String)> {
-    let session = Session::open(connection).await?;
+    let session = own_master::open(connection).await?;
     let server = kubeconfig::load(connection)?.endpoint.url();
     let command = async |word: &str, role| {
         let token = invite(&session, role, Span(LIFE), MAKER.to_owned()).await?;
