@@ -26,7 +26,7 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<()> {
     std::fs::write(&authority, certified.cert.pem()).with_context(|| format!("write {}", authority.display()))?;
     let objects = objects(&certified.cert.pem(), &certified.signing_key.serialize_pem());
     client.run_with_input(&["apply", "-f", "-"], &objects)?;
-    let led = leads(cluster, &client, &authority);
+    let led = leads(cluster, &client, &authority).and_then(|()| keeps_its_host(cluster, &client, &authority));
     client.run_with_input(&["delete", "-f", "-"], &objects)?;
     led?;
     wait::until("the proxy to go with its last Ingress", PATIENCE, || {
@@ -73,6 +73,27 @@ fn leads(cluster: &Cluster, client: &Client, authority: &Path) -> Result<()> {
         ensure!(ask("http", "elsewhere.example", worker, authority).is_err(), "another name leads to the shop too");
     }
     Ok(())
+}
+
+/// An Ingress of another namespace does not get the host's requests, and is told why.
+fn keeps_its_host(cluster: &Cluster, client: &Client, authority: &Path) -> Result<()> {
+    let backend = json!({"service": {"name": "none", "port": {"number": 80}}});
+    let rule = json!({"host": HOST, "http": {"paths": [{"path": "/", "pathType": "Exact", "backend": backend}]}});
+    let intruder = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "intruder", "namespace": "default"},
+        "spec": {"rules": [rule]},
+    });
+    client.run_with_input(&["apply", "-f", "-"], &intruder.to_string())?;
+    let kept = wait::until("the other Ingress to be refused", PATIENCE, || {
+        let events = client.list(&["events", "-n", "default"])?;
+        ensure!(events.iter().any(|event| event["reason"] == "HostTaken"), "it has no event HostTaken");
+        let record = client.get(&["configmap", "xebec-hosts", "-n", "kube-system"])?;
+        ensure!(record["data"][HOST] == shop::NAMESPACE, "the owners are {}", record["data"]);
+        let mut workers = cluster.workers.iter().map(|worker| worker.host.address.to_string());
+        workers.try_for_each(|worker| ask("https", HOST, &worker, authority).map(drop))
+    });
+    client.run(&["delete", "ingress", "intruder", "-n", "default"])?;
+    kept
 }
 
 /// What a node answers to who takes it for `host`.
