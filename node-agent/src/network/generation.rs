@@ -65,7 +65,7 @@ pub(super) fn device_names(family: Family, table: &str, set: &str) -> io::Result
 pub(super) fn account(audit: &mut TransactionAudit, kind: u16, body: &[u8]) {
     let name = |kind| text(attribute(after_header(body), kind).unwrap_or_default());
     if kind != NEW_GENERATION {
-        audit.changed(name(TABLE), [NEW_ELEMENT, DELETE_ELEMENT].contains(&kind));
+        audit.changed(name(TABLE), [NEW_ELEMENT, DELETE_ELEMENT].contains(&kind).then(|| name(SET)));
     } else if let Some(generation) = read(after_header(body)) {
         audit.committed(generation, name(PROGRAM));
     }

@@ -12,12 +12,13 @@ use tokio::net::UnixDatagram;
 
 use super::wire::frames;
 
-/// How much the kernel queues before it drops notifications. Only what is queued takes memory.
-const QUEUE: usize = 4 << 20;
+/// How much the kernel queues before it drops notifications: enough for a block list of 100,000 addresses in one transaction. Only what
+/// is queued takes memory.
+const QUEUE: usize = 16 << 20;
 /// Notifications have at most a few pages.
 const DATAGRAM: usize = 32 << 10;
 /// More than the queue holds, so only a sender that never pauses reaches it.
-const MOST_DATAGRAMS: usize = 20_000;
+const MOST_DATAGRAMS: usize = 100_000;
 
 /// See the module's documentation.
 pub(super) struct Subscription {

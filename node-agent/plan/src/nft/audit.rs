@@ -5,7 +5,11 @@
 //! accounted for may have changed anything.
 
 use super::TABLE;
+use super::guard::FORGERS;
 use crate::policy;
+
+/// Packets fill these sets, not the agent. An administrator may empty them.
+const DYNAMIC_SETS: [&str; 2] = ["affinity", FORGERS];
 
 /// See the module's documentation.
 #[derive(Debug, Default)]
@@ -28,10 +32,11 @@ impl TransactionAudit {
         TransactionAudit { generation, ..TransactionAudit::default() }
     }
 
-    /// The current transaction changes an object of this table.
-    pub fn changed(&mut self, table: &str, is_set_element: bool) {
-        self.is_touching |= [TABLE, policy::TABLE].contains(&table);
-        self.has_firewall_changed |= !table.starts_with(TABLE) && !is_set_element;
+    /// The current transaction changes an object of this table; `set` names the set if it is an element.
+    pub fn changed(&mut self, table: &str, set: Option<&str>) {
+        let is_dynamic = set.is_some_and(|set| DYNAMIC_SETS.contains(&set));
+        self.is_touching |= [TABLE, policy::TABLE].contains(&table) && !is_dynamic;
+        self.has_firewall_changed |= !table.starts_with(TABLE) && set.is_none();
     }
 
     /// The current transaction is complete.
@@ -92,7 +97,7 @@ mod tests {
     use super::*;
 
     fn transaction(audit: &mut TransactionAudit, generation: u32, table: &str, program: &str) {
-        audit.changed(table, false);
+        audit.changed(table, None);
         audit.committed(generation, program);
     }
 
@@ -103,6 +108,7 @@ mod tests {
         audit.claim(0);
         transaction(&mut audit, 0, "xebec-standby", "nft");
         assert!(!audit.take_firewall_change());
+        audit.changed("xebec", Some("affinity"));
         transaction(&mut audit, 1, "filter", "dockerd");
         assert_eq!((audit.take_foreign_writer(), audit.take_gap(), audit.take_firewall_change()), (None, false, true));
         transaction(&mut audit, 2, "xebec-policy", "firewalld");
