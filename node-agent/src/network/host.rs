@@ -227,7 +227,7 @@ impl Network {
         let addresses = live.iter().filter_map(|(uid, address)| Some((uid.clone(), self.shared.number(*address)?)));
         let addresses: Vec<(String, Ipv4Addr)> = addresses.collect();
         let devices = addresses.iter().map(|(uid, _)| host_device(uid)).collect();
-        self.shared.pod_devices.adopt(&self.shared.config.data_dir, &addresses).await;
+        self.shared.pod_devices.adopt(&self.shared, &addresses).await?;
         self.shared.ipam().change(|ipam| ipam.adopt(addresses))?;
         veth::sweep(&self.shared.netlink, &devices).await
     }

@@ -20,9 +20,11 @@ use super::snapshot::Snapshot;
 use super::veth::{self, PodDevice};
 use super::{NetworkError, encryption, overlay, sysctl};
 use crate::config::Layout;
+use crate::sandbox::OwnNamespaces;
 
-/// Where a pod's network namespace is pinned, below the pod's directory.
-const PINNED: &str = "ns/net";
+/// Where a pod's namespaces are pinned, below the pod's directory.
+const PINS: &str = "ns";
+const NETWORK: OwnNamespaces = OwnNamespaces { network: true, ipc: false, users: false };
 
 struct Pod {
     number: Ipv4Addr,
@@ -102,14 +104,19 @@ impl PodDevices {
         self.indexes.borrow().values().any(|known| *known == index)
     }
 
-    /// Exactly these pods were connected by an earlier agent.
-    pub(super) async fn adopt(&self, data_dir: &Path, live: &[(String, Ipv4Addr)]) {
+    /// Exactly these pods were connected by an earlier agent. After a reboot they have neither device nor namespace, and are connected
+    /// again when they start.
+    pub(super) async fn adopt(&self, shared: &Shared, live: &[(String, Ipv4Addr)]) -> Result<(), NetworkError> {
+        let devices: BTreeSet<String> = shared.netlink.devices().await?.into_iter().map(|device| device.name).collect();
         let pod = |(uid, number): &(String, Ipv4Addr)| {
-            let netns = Layout::new(data_dir).pod(uid).join(PINNED);
-            (host_device(uid), Pod { number: *number, netns, configured: None, is_adopted: true, is_reported: false })
+            let (name, pins) = (host_device(uid), Layout::new(&shared.config.data_dir).pod(uid).join(PINS));
+            let netns = NETWORK.paths(&pins).net.filter(|_| devices.contains(&name) || NETWORK.are_pinned(&pins))?;
+            Some((name, Pod { number: *number, netns, configured: None, is_adopted: true, is_reported: false }))
         };
-        *self.pods.lock().await = live.iter().map(pod).collect();
+        let pods: BTreeMap<String, Pod> = live.iter().filter_map(pod).collect();
+        *self.pods.lock().await = pods;
         self.adopted.notify_one();
+        Ok(())
     }
 
     /// The first address of the pod behind this device.
@@ -197,8 +204,7 @@ impl Pod {
                 (self.configured, self.is_reported) = (Some((device.addresses, device.mtu)), false);
                 shared.warnings.restored([format!("device {name} of pod {address}")]);
             }
-            // After a reboot, adopted pods have no namespace, and are connected again when they start.
-            Err(error) if self.configured.is_some() && !self.is_reported => {
+            Err(error) if !self.is_reported => {
                 self.is_reported = true;
                 let message = format!("pod {address} has lost its device {name}; delete the pod: {}", chain(&error));
                 shared.warnings.warn("NetworkRepairFailed", &message);
