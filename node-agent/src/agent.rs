@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use xebec_api::family::Family;
+use xebec_api::reserved_ports::NODE_HEALTH;
 use xebec_node_plan::eviction::pressure::Pressures;
 use xebec_node_plan::numbers::NOBODY;
 use xebec_node_plan::reclaim::StoredImage;
@@ -62,8 +63,6 @@ const HEALTH: Duration = Duration::from_secs(1);
 const USAGE: u32 = 10;
 /// Between two looks at the images that the node has.
 const IMAGES: Duration = Duration::from_secs(30);
-/// Where agents of all versions answer the health checks of load balancers.
-const HEALTH_CHECK_PORT: u16 = 10256;
 
 /// The agent cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -319,7 +318,7 @@ fn name_server(config: &AgentConfig, cluster: &Cluster, network: &Network, inher
         pods,
         services,
         resolv_conf: config.resolv_conf.clone(),
-        agent_port: (Ipv4Addr::LOCALHOST, HEALTH_CHECK_PORT).into(),
+        agent_port: (Ipv4Addr::LOCALHOST, NODE_HEALTH).into(),
     };
     let server = settings.name_server(network.local_addresses(), network.names());
     standby::Owner { server, names: network.names(), settings, program: config.program.clone(), inherited }

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
@@ -16,9 +16,9 @@ use xebec_proto::v1::{EndpointName, NameRules, NetworkService};
 use crate::dns::Metrics;
 use crate::saved::{SaveError, Saved};
 
-/// Between two checks for changes to save. The saved records are answered from the moment that the agent is killed.
+/// Between two checks for changes to save, where a standby answers from the saved records as soon as the agent is killed.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
-/// The same in a cluster so large that saving takes long, and after a failure.
+/// The same without a standby, after a failure, and in a cluster so large that saving takes long.
 const LONGEST_SAVE_INTERVAL: Duration = Duration::from_secs(30);
 /// The pause after saving is so many times as long as saving took.
 const PAUSE_FACTOR: u32 = 20;
@@ -34,6 +34,7 @@ pub struct KnownNames {
     /// The value of `changes` that is on disk.
     saved: watch::Sender<u64>,
     save_wanted: Arc<Notify>,
+    has_standby: Arc<AtomicBool>,
     /// How those who ask for names fare.
     metrics: Arc<Metrics>,
 }
@@ -51,12 +52,12 @@ impl KnownNames {
 
     /// Saves them when they have changed, again and again.
     pub(super) async fn keep(self, mut saved: Saved<Names>) {
-        let mut pause = SAVE_INTERVAL;
+        let mut pause = self.save_interval();
         loop {
             timeout(pause, self.save_wanted.notified()).await.ok();
             let (changes, names, started) = (self.changes(), self.clone(), Instant::now());
             if changes == *self.saved.borrow() {
-                pause = SAVE_INTERVAL;
+                pause = self.save_interval();
                 continue;
             }
             let work = tokio::task::spawn_blocking(move || {
@@ -66,7 +67,7 @@ impl KnownNames {
             });
             let Ok((back, result)) = work.await else { return };
             saved = back;
-            pause = (started.elapsed() * PAUSE_FACTOR).clamp(SAVE_INTERVAL, LONGEST_SAVE_INTERVAL);
+            pause = (started.elapsed() * PAUSE_FACTOR).clamp(self.save_interval(), LONGEST_SAVE_INTERVAL);
             match result {
                 Ok(()) => _ = self.saved.send_replace(changes),
                 Err(error) => {
@@ -75,6 +76,16 @@ impl KnownNames {
                 }
             }
         }
+    }
+
+    /// From now on changes are saved promptly.
+    pub(crate) fn keep_fresh_for_standby(&self) {
+        self.has_standby.store(true, Ordering::Release);
+        self.save_wanted.notify_one();
+    }
+
+    fn save_interval(&self) -> Duration {
+        if self.has_standby.load(Ordering::Acquire) { SAVE_INTERVAL } else { LONGEST_SAVE_INTERVAL }
     }
 
     /// Waits until the present records are on disk, or gives up.

@@ -75,6 +75,7 @@ impl Owner {
     /// Answers until `stop`, and returns once the standby has taken over. The node may get IPv6 at any time.
     pub(crate) async fn run(mut self, mut v6: watch::Receiver<Option<NodeV6>>, stop: CancellationToken) {
         let (serving, mut standby) = (CancellationToken::new(), None);
+        self.names.keep_fresh_for_standby();
         let mut bound = std::mem::take(&mut self.inherited.sockets);
         bound.iter().for_each(|sockets| sockets.serve(&self.server, &serving));
         while !stop.is_cancelled() {
