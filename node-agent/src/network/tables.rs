@@ -10,7 +10,7 @@ use nix::sys::socket::SockProtocol;
 use xebec_api::family::Family;
 use xebec_node_plan::nft::audit::TransactionAudit;
 use xebec_node_plan::nft::guard::closed_policies;
-use xebec_node_plan::nft::standby::{from_standby, standby_name};
+use xebec_node_plan::nft::standby::{from_standby, needed_first, standby_name};
 use xebec_node_plan::nft::{TABLE, Transaction};
 use xebec_node_plan::policy;
 use xebec_proto::causes::chain;
@@ -91,7 +91,10 @@ impl Tables {
     }
 
     pub(super) async fn change(&mut self, transaction: &Transaction) -> Result<(), NetworkError> {
-        let script = transaction.script();
+        let (first, script) = (needed_first(transaction), transaction.script());
+        if !first.is_empty() {
+            self.mirror(&first.script()).await;
+        }
         self.write(Write::Change(transaction), script.len()).await?;
         self.mirror(&script).await;
         Ok(())

@@ -4,7 +4,7 @@
 //! twice: the ordinary one outlives the agent, and the owned copy outlives a flush. Every chain of the copy runs just after its original,
 //! so the copy translates no connection while the original is there, and a packet must pass the filters of both.
 
-use super::TABLE;
+use super::{Element, TABLE, Transaction};
 
 /// What follows [`TABLE`] in the names of the copies: `xebec-standby` and `xebec-standby-policy`.
 const SUFFIX: &str = "-standby";
@@ -24,6 +24,13 @@ pub fn to_standby(script: &str) -> String {
         (false, _) => shift_priority(line, 1) + "\n",
     };
     renamed.lines().map(line).collect()
+}
+
+/// What the copies must have before the ordinary table gets this transaction: the pods behind new `hostPort`s. A copy that does not know
+/// them yet would masquerade the clients that the original leaves alone. Adding them twice does no harm.
+pub fn needed_first(transaction: &Transaction) -> Transaction {
+    let added = transaction.added.iter().filter(|element| matches!(element, Element::HostEndpoint { .. }));
+    Transaction { added: added.copied().collect(), ..Transaction::new(transaction.family) }
 }
 
 /// A listing of a copy (`nft --numeric-priority list table`), as a listing of the ordinary table.
@@ -51,6 +58,9 @@ fn shift_priority(line: &str, by: i32) -> String {
 
 #[cfg(test)]
 mod tests {
+    use xebec_api::family::Family;
+
+    use super::super::{Endpoint, HostPort, Protocol};
     use super::*;
 
     const LISTING: &str =
@@ -63,6 +73,15 @@ mod tests {
             table ip6 xebec-standby-policy {\n\tflags owner\n\tchain c {\n\t\ttype nat hook output priority -99; policy accept;\n\t}\n}\n\
             add rule ip xebec-standby c iif \"xebec-vx\"\n";
         assert_eq!(to_standby(&script), expect);
+    }
+
+    #[test]
+    fn copies_learn_first_whose_clients_are_not_masqueraded() {
+        let to = Endpoint { address: [10, 42, 1, 2].into(), port: 8080 };
+        let port = HostPort { address: None, protocol: Protocol::Tcp, port: 80, to };
+        let transaction = Transaction { added: port.elements().into_iter().collect(), ..Transaction::new(Family::V4) };
+        let expect = "add element ip xebec host-endpoints { 10.42.1.2 . tcp . 8080 }\n";
+        assert_eq!(needed_first(&transaction).script(), expect);
     }
 
     #[test]
