@@ -16,6 +16,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(1);
 /// Askers served at a time at each port.
 const ASKERS: usize = 32;
+/// The most of these from one address, so that its flood closes no health check of a load balancer.
+const ASKERS_PER_ADDRESS: usize = 12;
 /// Nobody needs longer headers for this.
 const REQUEST: usize = 8 << 10;
 
@@ -40,16 +42,18 @@ impl Drop for Page {
 
 async fn serve(whose: String, at: SocketAddr, answer: Arc<Answer>) {
     let listener = listen(&whose, at).await;
-    let mut askers = Callers::at_most(ASKERS);
+    let (mut askers, mut recent) = (Callers::at_most(ASKERS), crate::shares::RecentConnections::default());
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, caller)) = listener.accept().await else {
             tokio::time::sleep(RETRY).await;
             continue;
         };
-        let answer = answer.clone();
+        let (answer, closed) = (answer.clone(), recent.admit(caller.ip(), ASKERS_PER_ADDRESS));
+        tokio::task::yield_now().await;
         let converse = |asked: FirstRequest| async move {
+            let _open = closed.clone().drop_guard();
             // Who is gone needs no answer.
-            drop(tokio::time::timeout(PATIENCE, converse(stream, answer, asked)).await);
+            drop(closed.run_until_cancelled(tokio::time::timeout(PATIENCE, converse(stream, answer, asked))).await);
         };
         askers.take(converse).await;
     }

@@ -287,7 +287,9 @@ async fn forget_before(pod: &PodContext, container: &str, next: u32) {
     if let Err(error) = pod.node.runtime.delete(&id).await {
         tracing::warn!(error = chain(&error), "an old instance of a container could not be deleted");
     }
-    if let Err(error) = remove_tree(&image_scratch(&pod.volumes(), &id)) {
+    // The container has decided how many files these are.
+    let scratch = image_scratch(&pod.volumes(), &id);
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || remove_tree(&scratch)).await {
         tracing::warn!(%error, "what an old instance wrote to volumes of its image could not be removed");
     }
     for stream in ["in", "out", "err"] {
