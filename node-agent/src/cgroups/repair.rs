@@ -145,12 +145,7 @@ impl Cgroups {
         for _ in 0..PASSES {
             let mut outside = processes_beside(first)?;
             outside.retain(|pid| self.misplaced(cgroup, *pid, false).contains(&hierarchy));
-            for pid in outside {
-                match fs::write(&members, pid.to_string()) {
-                    Err(error) if error.raw_os_error() != Some(libc::ESRCH) => return Err(error),
-                    _ => {}
-                }
-            }
+            outside.into_iter().try_for_each(|pid| add_member(&members, pid))?;
         }
         Ok(())
     }
@@ -169,6 +164,14 @@ impl Cgroups {
             parent = child;
         }
         Ok(())
+    }
+}
+
+/// A process that has ended meanwhile needs no cgroup.
+fn add_member(members: &Path, pid: u32) -> io::Result<()> {
+    match fs::write(members, pid.to_string()) {
+        Err(error) if error.raw_os_error() == Some(libc::ESRCH) => Ok(()),
+        written => written,
     }
 }
 

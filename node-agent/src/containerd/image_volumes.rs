@@ -82,15 +82,16 @@ impl Copier<'_> {
         self.linked.clear();
         let mut pending = vec![(from.to_owned(), to.to_owned(), top)];
         while let Some((from, to, directory)) = pending.pop() {
-            for (name, entry) in self.image.list(&from)? {
+            let (directories, files): (Vec<_>, Vec<_>) =
+                self.image.list(&from)?.into_iter().partition(|(_, entry)| entry.metadata.is_dir());
+            for (name, entry) in files {
+                self.copy_file(&entry, &to.join(name))?;
+            }
+            for (name, entry) in directories {
                 let target = to.join(&name);
-                if entry.metadata.is_dir() {
-                    fs::create_dir(&target)?;
-                    self.count(&target)?;
-                    pending.push((from.join(name), target, entry));
-                } else {
-                    self.copy_file(&entry, &target)?;
-                }
+                fs::create_dir(&target)?;
+                self.count(&target)?;
+                pending.push((from.join(name), target, entry));
             }
             self.copy_attributes(&directory, &to)?;
         }

@@ -45,14 +45,7 @@ impl Worker {
             let context = with_tokens(pod, &self.tokens);
             let restored = tokio::task::spawn_blocking(move || (mounts.restore(&context, &observed), mounts)).await;
             (drifts, self.mounts) = restored.unwrap_or_default();
-            // The namespaces ended with their last pin, and no process is left to take them from.
-            if !sandbox::own(pod).are_pinned(&pod.namespaces()) {
-                let why = "the sandbox is created again when no container runs";
-                drifts.push(Drift::new("the pod's namespaces were unmounted".to_owned(), Err(why)));
-                if !self.observed.any_running() {
-                    self.record(&pod.desired, Event::SandboxLost);
-                }
-            }
+            drifts.extend(self.check_sandbox(pod));
         }
         if drifts.iter().any(|drift| drift.failure.is_none()) {
             // Updates were skipped while the volume was missing.
@@ -68,5 +61,17 @@ impl Worker {
             self.mounting.restore(pod, &self.tokens);
         }
         !lacks_volume && self.is_set_up()
+    }
+
+    /// Namespaces end with their last pin and their last process.
+    fn check_sandbox(&mut self, pod: &PodContext) -> Option<Drift> {
+        if sandbox::own(pod).are_pinned(&pod.namespaces()) {
+            return None;
+        }
+        if !self.observed.any_running() {
+            self.record(&pod.desired, Event::SandboxLost);
+        }
+        let why = "the sandbox is created again when no container runs";
+        Some(Drift::new("the pod's namespaces were unmounted".to_owned(), Err(why)))
     }
 }
