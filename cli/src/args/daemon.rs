@@ -131,7 +131,7 @@ pub(crate) struct ServerArguments {
     /// Where the admin kubeconfig is copied to, unless one of others is there. Changes in it stay [default: only in the data directory]
     #[arg(long, env = "XEBEC_WRITE_KUBECONFIG", value_name = "FILE")]
     pub(crate) write_kubeconfig: Option<PathBuf>,
-    /// Permissions of that copy, such as 0644. Whoever can read it is the cluster's administrator [default: 0600]
+    /// Permissions of that copy, such as 0644. Anyone who can read it is the cluster's administrator [default: 0600]
     #[arg(long, env = "XEBEC_WRITE_KUBECONFIG_MODE", value_name = "MODE")]
     pub(crate) write_kubeconfig_mode: Option<super::FileMode>,
 }
