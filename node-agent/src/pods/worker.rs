@@ -262,14 +262,7 @@ impl Worker {
         let lacks_volumes = matches!(self.observed.volumes, Preparation::Failed(_));
         let lacks_sandbox = matches!(self.observed.sandbox, Preparation::Failed(_));
         let event = tokio::select! {
-            changed = self.inputs.desired.changed() => match changed {
-                Ok(()) => {
-                    let desired = self.inputs.desired.borrow().clone();
-                    self.take_news(&desired).await;
-                    return Next::GoOn;
-                }
-                Err(_) => return Next::End,
-            },
+            changed = self.inputs.desired.changed() => return self.take_change(changed).await,
             Ok(()) = self.inputs.images.changed() => Event::RetryNow,
             () = self.device_drivers.next(), if lacks_sandbox => Event::RetryNow,
             Ok(Some(order)) = next_order(&mut self.inputs.orders) => order,
@@ -277,12 +270,9 @@ impl Worker {
                 self.is_told = false;
                 return Next::GoOn;
             }
-            Some(done) = self.under_way.join_next() => match done {
+            Some(done) = self.under_way.join_next() => match done.inspect_err(log_failed_step) {
                 Ok(event) => event,
-                Err(error) => {
-                    tracing::error!(%error, "a step of a pod ended badly");
-                    return Next::GoOn;
-                }
+                Err(_) => return Next::GoOn,
             },
             Some(answered) = self.asking.join_next() => {
                 self.take_tokens(&desired, answered).await;
@@ -312,6 +302,16 @@ impl Worker {
         };
         self.probes.note(&event);
         self.record(&desired, event);
+        Next::GoOn
+    }
+
+    /// What is wanted of the pod has changed, or the manager is gone.
+    async fn take_change(&mut self, changed: Result<(), watch::error::RecvError>) -> Next {
+        if changed.is_err() {
+            return Next::End;
+        }
+        let desired = self.inputs.desired.borrow().clone();
+        self.take_news(&desired).await;
         Next::GoOn
     }
 
@@ -395,6 +395,10 @@ fn is_news(before: &Desired, now: &Desired) -> bool {
         (metadata.labels.clone(), metadata.annotations.clone(), desired.pod.spec.clone(), desired.references.clone())
     };
     made_from(before) != made_from(now)
+}
+
+fn log_failed_step(error: &JoinError) {
+    tracing::error!(%error, "a step of a pod ended badly");
 }
 
 /// Waits until the node makes something of the pod.
