@@ -18,7 +18,7 @@ use crate::encryption::{KeyId, Policy};
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Catching up takes as long as the state is large.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Joining is given up when the store has received nothing for so long.
+/// Joining is given up when the store has received nothing from a leader for so long.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// A new cluster's one member elects itself first.
 const FIRST_ENTRY: Duration = Duration::from_secs(300);
@@ -83,7 +83,8 @@ async fn be_added(
             return Err(ServerError::AddMember { status: Box::new(Status::unavailable("no master is known")) });
         };
         let answer = ask(file, address, masters).await;
-        if std::mem::replace(&mut revision, store.state().revision()) != revision {
+        // While a large snapshot arrives the revision stands still, but the leader is heard.
+        if std::mem::replace(&mut revision, store.state().revision()) != revision || store.status().is_led() {
             give_up = Instant::now() + PATIENCE;
         }
         match answer {
