@@ -1,6 +1,6 @@
 //! Checks whether this machine can be a node or a master, and names the remedy if it cannot.
 //!
-//! `xebec check`, `xebec install` and `xebec dev` print the findings; the agent's [`HostMonitor`] keeps its node NotReady while one fails.
+//! `xebec check`, `xebec install` and `xebec dev` print the findings; the agent's `HostMonitor` keeps its node NotReady while one fails.
 //! Kernel features are tested by using them in throwaway namespaces, so it does not matter whether they are modules or built in. A test that
 //! gives no answer is a warning, never a failure: a false alarm would evict the pods of a working node.
 
