@@ -39,8 +39,8 @@ use crate::eviction::Evictor;
 use crate::facts::host_check::HostMonitor;
 use crate::facts::retry_timeouts;
 use crate::facts::{
-    Health, RuntimeHealth, UsageMeter, VolumeMeter, conditions, encryption_condition, network_condition, node_images,
-    node_object, node_size, shared_images,
+    Health, RuntimeHealth, UsageMeter, VolumeMeter, apply_unrepaired_limits, conditions, encryption_condition,
+    network_condition, node_images, node_object, node_size, shared_images,
 };
 use crate::images::ImageDirectory;
 use crate::images::registry::{Neighbours, Patience};
@@ -365,6 +365,9 @@ async fn watch_health(
         let has_runtime = runtime.note(answer.is_ok(), Instant::now());
         let health = Health { shutting_down, ..Health::new(has_runtime, network, &pressures.borrow()) };
         let mut current = conditions(health, &last, now());
+        if let Some(why) = pods.unrepaired_limits() {
+            apply_unrepaired_limits(&mut current, &why, &last, now());
+        }
         host.apply(&mut current, &last, now());
         if blocked.has_changed().unwrap_or(false)
             && let Some(why) = &*blocked.borrow_and_update()

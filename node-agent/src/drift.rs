@@ -62,6 +62,24 @@ impl DriftReport {
     }
 }
 
+/// Decides when failed repairs of the node's own state make it NotReady.
+#[derive(Default)]
+pub(crate) struct LastingFailure {
+    /// A host on which the state could never be set has lost nothing, and the host check judges it.
+    has_held: bool,
+    has_failed: bool,
+}
+
+impl LastingFailure {
+    /// Takes the findings of one check. Returns what has failed in it, if the check before failed too.
+    pub(crate) fn note(&mut self, drifts: &[Drift]) -> Option<String> {
+        let failure = drifts.iter().find_map(|drift| Some(format!("{} ({})", drift.found, drift.failure.as_ref()?)));
+        self.has_held |= failure.is_none();
+        let has_failed_before = std::mem::replace(&mut self.has_failed, failure.is_some());
+        failure.filter(|_| self.has_held && has_failed_before)
+    }
+}
+
 fn listed(findings: &[String]) -> Option<String> {
     let (shown, more) = findings.split_at(findings.len().min(MAX_LISTED));
     let more = if more.is_empty() { String::new() } else { format!("; and {} more", more.len()) };
@@ -71,6 +89,13 @@ fn listed(findings: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_lasts_from_its_second_check_and_only_for_state_that_once_held() {
+        let (mut state, failed) = (LastingFailure::default(), [Drift::new("a".into(), Err("busy"))]);
+        let checks: [&[Drift]; 6] = [&failed, &failed, &[], &failed, &failed, &[]];
+        assert_eq!(checks.map(|drifts| state.note(drifts)), [None, None, None, None, Some("a (busy)".into()), None]);
+    }
 
     #[test]
     fn every_repair_is_reported_and_a_lasting_failure_once() {

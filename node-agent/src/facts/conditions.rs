@@ -57,6 +57,23 @@ pub fn conditions(health: Health, previous: &[NodeCondition], now: Moment) -> Ve
     all.map(|(type_, verdict)| condition(type_, verdict, previous, now)).collect()
 }
 
+/// Makes a Ready node NotReady because the limits of all pods cannot be restored: pods could take what is reserved for the system.
+pub(crate) fn apply_unrepaired_limits(
+    conditions: &mut [NodeCondition],
+    why: &str,
+    previous: &[NodeCondition],
+    now: Moment,
+) {
+    if let Some(ready) = conditions.iter_mut().find(|one| one.type_ == "Ready" && one.status == "True") {
+        *ready = condition(
+            "Ready",
+            (false, "FailedCgroupRestore", &format!("cannot restore a limit: {why}")),
+            previous,
+            now,
+        );
+    }
+}
+
 /// Whether pods' packets pass; what stops them otherwise. Nobody new is sent to a node where they do not.
 pub fn network_condition(blocked: Option<&str>, previous: &[NodeCondition], now: Moment) -> NodeCondition {
     let verdict = match blocked {
@@ -131,6 +148,17 @@ mod tests {
         assert_eq!(told(nodes(1)), "False no answer from w1 at UDP 51820 or 51821");
         assert_eq!(told(nodes(5)), "False no answer from w1, w2, w3 and 2 others at UDP 51820 or 51821");
         assert_eq!(told(State::Refused("no WireGuard here".into())), "False no WireGuard here");
+    }
+
+    #[test]
+    fn limits_that_cannot_be_restored_make_a_ready_node_not_ready() {
+        let reason = |runtime: bool| {
+            let mut all = conditions(Health::new(runtime, true, &Pressures::default()), &[], Moment(0));
+            apply_unrepaired_limits(&mut all, "pids.max", &[], Moment(0));
+            all.into_iter().find(|one| one.type_ == "Ready" && one.status == "False").and_then(|one| one.reason)
+        };
+        assert_eq!(reason(true).as_deref(), Some("FailedCgroupRestore"));
+        assert_eq!(reason(false).as_deref(), Some("ContainerRuntimeNotReady"));
     }
 
     #[test]

@@ -20,6 +20,7 @@ mod written;
 pub use activity::Activity;
 pub(crate) use activity::retry_timeouts;
 pub(crate) use boot::note_boot;
+pub(crate) use conditions::apply_unrepaired_limits;
 pub use conditions::{Health, conditions, encryption_condition, network_condition};
 pub(crate) use huge_pages::limited_page_sizes;
 pub use images::{node_images, shared_images};

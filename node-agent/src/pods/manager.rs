@@ -70,6 +70,7 @@ pub struct Pods {
     node: Arc<Node>,
     images: watch::Receiver<u64>,
     rounds: watch::Sender<Arc<Round>>,
+    unrepaired: watch::Sender<Option<String>>,
     stop: CancellationToken,
     tasks: TaskTracker,
     handles: Arc<Mutex<BTreeMap<String, Handle>>>,
@@ -83,10 +84,16 @@ impl Pods {
             node,
             images,
             rounds,
+            unrepaired: watch::Sender::default(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             handles: Arc::default(),
         }
+    }
+
+    /// Why the limits of all pods together cannot be restored, if so.
+    pub(crate) fn unrepaired_limits(&self) -> Option<String> {
+        self.unrepaired.borrow().clone()
     }
 
     /// Goes on with a pod that another agent process ran.
@@ -114,7 +121,12 @@ impl Pods {
         let streams = Streams::new(self.node.clone(), self.clone());
         let (removals, removing) = removals(self.node.clone(), self.stop.clone());
         self.tasks.spawn(removing);
-        self.tasks.spawn(repair::run(self.node.clone(), self.rounds.clone(), self.stop.clone()));
+        self.tasks.spawn(repair::run(
+            self.node.clone(),
+            self.rounds.clone(),
+            self.unrepaired.clone(),
+            self.stop.clone(),
+        ));
         while let Some(Some(work)) = self.stop.run_until_cancelled(work.recv()).await {
             match work {
                 Work::Pod { revision, pod, references, volumes, device_claims, handler, means_other_nodes } => {

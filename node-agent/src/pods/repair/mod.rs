@@ -24,7 +24,7 @@ use xebec_proto::ticks::every;
 pub(super) use cgroups::restore_cgroups;
 pub(super) use mounts::PodMounts;
 
-use crate::drift::DriftReport;
+use crate::drift::{DriftReport, LastingFailure};
 use crate::mount_table::{MOUNTS, MountTable};
 use crate::node::Node;
 use crate::steps::PodContext;
@@ -57,8 +57,14 @@ impl Round {
     }
 }
 
-/// Starts rounds until the agent stops.
-pub(super) async fn run(node: Arc<Node>, rounds: watch::Sender<Arc<Round>>, stop: CancellationToken) {
+/// Starts rounds until the agent stops. `unrepaired` says why the limits of all pods cannot be restored, for as long as that lasts.
+pub(super) async fn run(
+    node: Arc<Node>,
+    rounds: watch::Sender<Arc<Round>>,
+    unrepaired: watch::Sender<Option<String>>,
+    stop: CancellationToken,
+) {
+    let mut failure = LastingFailure::default();
     let (mut tick, mut report, mut were_set) = (every(PERIOD), DriftReport::of_cgroups(), false);
     let (kind, name) = (Some("Node".to_owned()), Some(node.config.node_name.clone()));
     let itself = ObjectReference {
@@ -71,6 +77,7 @@ pub(super) async fn run(node: Arc<Node>, rounds: watch::Sender<Arc<Round>>, stop
     while stop.run_until_cancelled(tick.tick()).await.is_some() {
         if node.cgroups.has_root() {
             let mut drifts = node.cgroups.restore_root();
+            unrepaired.send_replace(failure.note(&drifts));
             // The first container creates the cgroup without limits.
             drifts.retain(|_| were_set);
             for (reason, message) in report.events(drifts) {
@@ -79,6 +86,8 @@ pub(super) async fn run(node: Arc<Node>, rounds: watch::Sender<Arc<Round>>, stop
             // These change with every pod, so a difference is no evidence of another program.
             node.cgroups.weigh_classes(|uid| node.promises.borrow().of(uid).cpu_milli);
             were_set = true;
+        } else {
+            unrepaired.send_replace(None);
         }
         rounds.send_replace(Arc::default());
     }

@@ -140,5 +140,14 @@ async fn real_changed_limits_and_removed_cgroups_are_restored() {
     })
     .await;
     std::fs::remove_dir(elsewhere).unwrap();
+
+    // A read-only file in the place of the limit makes its repair fail.
+    let unlimited = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(unlimited.path(), "max").unwrap();
+    let mut mount = std::process::Command::new("mount");
+    assert!(mount.args(["--bind", "-o", "ro"]).arg(unlimited.path()).arg(&all).status().unwrap().success());
+    until_counted("the failure lasts", || stage.pods.unrepaired_limits().is_some()).await;
+    umount2(&all, MntFlags::MNT_DETACH).unwrap();
+    until_counted("the failure is over", || stage.pods.unrepaired_limits().is_none()).await;
     end(machine, stage, "limited").await;
 }
