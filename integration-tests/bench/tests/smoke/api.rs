@@ -1,14 +1,12 @@
 //! The API's loads against three masters of ours.
 
 use std::path::Path;
-use std::time::Duration;
 
 use xebec_bench::api::load::{self, Callers, Pace, Pods};
 use xebec_bench::api::rig::{Cluster, Contestant, Program};
-use xebec_bench::load::Span;
 use xebec_integration_tests::artifacts::{self, Profile};
 
-const SPAN: Span = Span { warm_up: Duration::ZERO, measured: Duration::from_millis(300) };
+use crate::measure;
 
 #[tokio::test]
 async fn every_load_of_the_api_runs_and_is_checked() {
@@ -17,13 +15,16 @@ async fn every_load_of_the_api_runs_and_is_checked() {
     let cluster = Cluster::start(&ours, Path::new(env!("CARGO_TARGET_TMPDIR"))).await.unwrap();
     let callers = Callers::connect(&cluster, 8).await.unwrap();
 
-    let created = load::creates(&callers, &Pods::new("create"), SPAN).await.unwrap();
+    let created = measure(async |span| {
+        load::creates(&callers, &Pods::new(format!("create-{}", span.measured.as_millis())), span).await.unwrap()
+    })
+    .await;
     assert!(created.count > 0 && created.p50 <= created.p99, "{created:?}");
 
     let pods = Pods::new("read");
     pods.open(callers.connection(0)).await.unwrap();
     pods.fill(&callers, 50).await.unwrap();
-    assert!(load::gets(&callers, &pods, 50, SPAN).await.unwrap().count > 0);
+    assert!(measure(async |span| load::gets(&callers, &pods, 50, span).await.unwrap()).await.count > 0);
     assert!(load::list(callers.connection(2), &pods, 50).await.unwrap().bytes > 50 * 1024);
     assert!(load::list(callers.connection(1), &pods, 49).await.is_err(), "one too many is noticed");
 

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use xebec_bench::client::Connection;
-use xebec_bench::load::{self, Fleet, KeySpace, Span};
+use xebec_bench::load::{self, Fleet, KeySpace};
 use xebec_bench::rig::{Cluster, Contestant, Program};
 
-const SPAN: Span = Span { warm_up: Duration::ZERO, measured: Duration::from_millis(300) };
+use crate::measure;
 
 #[tokio::test]
 async fn every_load_runs_and_is_checked() {
@@ -19,15 +19,15 @@ async fn every_load_runs_and_is_checked() {
     let fleet = Fleet::connect(&cluster.client_addresses(), 8).await.unwrap();
     let space = |name: &str| KeySpace { prefix: format!("/smoke/{name}/"), keys: 50, value_bytes: 256 };
 
-    let written = load::puts(&fleet, &space("puts"), SPAN).await.unwrap();
+    let written = measure(async |span| load::puts(&fleet, &space("puts"), span).await.unwrap()).await;
     assert!(written.count > 0 && written.p50 <= written.p99, "{written:?}");
 
     let filled = space("gets");
     load::fill(&fleet, &filled).await.unwrap();
     for serializable in [false, true] {
-        assert!(load::gets(&fleet, &filled, serializable, SPAN).await.unwrap().count > 0);
+        assert!(measure(async |span| load::gets(&fleet, &filled, serializable, span).await.unwrap()).await.count > 0);
     }
-    assert!(load::ranges(&fleet, &filled, SPAN).await.unwrap().count > 0);
+    assert!(measure(async |span| load::ranges(&fleet, &filled, span).await.unwrap()).await.count > 0);
 
     let watched = load::watchers(&fleet, &space("watch"), 20, 5).await.unwrap();
     assert_eq!((watched.burst.count, watched.steady.count), (8 * 20, 8 * 5), "each watcher hears of each write");
