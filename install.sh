@@ -90,7 +90,7 @@ select_file() {
     else
         before=xebec- after=-linux-$architecture.tar.gz
     fi
-    # The pattern admits no slash, so a name cannot lead out of the temporary directory.
+    # The pattern allows no slash, so a name cannot escape the temporary directory.
     line=$(grep -E "^[0-9a-f]{64}  ${before}[0-9][0-9A-Za-z.~+-]*$after\$" "$work/SHA256SUMS") ||
         fail "$base/SHA256SUMS lists no $method for $architecture (${before}VERSION$after)"
     checksum=${line%%  *} file=${line#*  }

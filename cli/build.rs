@@ -1,4 +1,5 @@
-//! Records the commit for `xebec version`. Sources without their repository have none, unless `XEBEC_COMMIT` names it.
+//! Records the Git commit for `xebec version`. Outside a Git checkout the commit is unknown, unless `XEBEC_COMMIT` is
+//! set.
 
 use std::env;
 use std::path::Path;
@@ -11,9 +12,9 @@ fn main() {
 }
 
 fn checked_out_commit() -> Option<String> {
-    // Unpacked sources may lie inside the repository of something else.
+    // An unpacked source archive may be inside an unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
-    // The reflog changes with each commit and checkout, also when the branch is a packed reference.
+    // The reflog changes with every commit and checkout, even if the branch is a packed ref.
     let files = ["HEAD", "logs/HEAD"].into_iter().filter_map(|name| git(&["rev-parse", "--git-path", name]));
     for file in files.filter(|file| Path::new(file).exists()) {
         println!("cargo::rerun-if-changed={file}");

@@ -20,21 +20,21 @@ const FILES: &[&str] = &[
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
-    // A test compares them with those of releases.
-    let folder = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo names no OUT_DIR")?);
-    std::fs::write(folder.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    // A test checks these descriptors for compatibility with released versions.
+    let out_dir = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    std::fs::write(out_dir.join("descriptors.bin"), descriptors.encode_to_vec())?;
     let mut paths = Vec::new();
     for file in descriptors.file.iter().filter(|file| file.package() == "xebec.v1") {
         for service in &file.service {
             paths.extend(service.method.iter().map(|method| format!("/xebec.v1.{}/{}", service.name(), method.name())));
         }
     }
-    std::fs::write(folder.join("method_paths.rs"), format!("{paths:?}"))?;
+    std::fs::write(out_dir.join("method_paths.rs"), format!("{paths:?}"))?;
     let mut config = tonic_prost_build::Config::new();
     config.bytes(["."]).btree_map(["."]);
-    // They are seldom there, and masters keep what holds them of every container.
-    for holder in ["NodeUsage", "PodUsage", "ContainerUsage"] {
-        config.boxed(format!(".xebec.v1.{holder}.details"));
+    // Box `details`: it is rarely set, and masters store a usage message for every container.
+    for message in ["NodeUsage", "PodUsage", "ContainerUsage"] {
+        config.boxed(format!(".xebec.v1.{message}.details"));
     }
     tonic_prost_build::configure().compile_fds_with_config(descriptors, config)?;
     Ok(())

@@ -1,109 +1,114 @@
-//! `xebec`, the one binary: masters, node agents, and the client that talks to them.
+//! The `xebec` binary: runs masters and node agents, and is the command-line client.
 //!
 //! ```text
-//! args      what was typed            settings   flags > environment > file > default
-//! daemon    server, agent, dev        kubeconfig where the cluster is and who we are
-//! install   a service of a daemon     uninstall  takes all of it away again
-//! check     whether this machine can run a daemon
-//! verbs     one file a client verb    client     one gRPC channel, errors with advice
-//! kustomize objects of a folder       print      tables, JSON, YAML, names
-//! complete  words for the shell       kuberc     aliases and defaults of commands
+//! commands     every command except the daemons, in groups
+//! daemon       `server`, `agent` and `ingress`: turns settings into a configuration and starts the daemon
+//! error_hints  error messages with hints on how to fix them
+//! install      the files and services of an installation
+//! client       the gRPC channel and its errors
+//! kubeconfig   cluster address and user credentials
+//! kuberc       command aliases and flag defaults
+//! manifest     reads objects from files, URLs and kustomizations
+//! merge        the three-way merge of client-side apply
+//! print        output as tables, JSON, YAML or names
+//! settings     precedence: flags > environment > file > default
+//! args         command-line definitions and help text
 //! ```
 //!
-//! The client speaks gRPC; over REST goes only what has no message there: `--raw`, `proxy`, `metrics.k8s.io`.
+//! The client uses gRPC. It uses REST only where there is no gRPC equivalent: `--raw`, `proxy` and `metrics.k8s.io`.
 
-mod advice;
-mod args;
-mod check;
-mod client;
-mod complete;
-mod content;
-mod daemon;
-mod data;
-mod hash;
-mod install;
-mod jsonpath;
-mod kubeconfig;
-mod kuberc;
-mod kustomize;
-mod manifest;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod merge;
-mod print;
-mod programs;
 mod settings;
-mod text;
-mod uninstall;
-mod verbs;
-mod yaml;
+
+mod args;
+
+mod print;
+
+mod kuberc;
+mod manifest;
+
+mod kubeconfig;
+
+mod client;
+mod install;
+
+mod daemon;
+mod error_hints;
+
+mod commands;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
-
-use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser};
 
 use args::{
     Arguments, AuthCommand, ChangeCommand, Command, Connection, MachineCommand, OperatorCommand, PodCommand,
     WorkloadCommand,
 };
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser};
+use commands::settings::completion;
 
-/// What clap ends with. 1 may be an answer: that something differs, or is not allowed.
-const MISTAKE: u8 = 2;
+/// Exit code for usage errors, the same as clap's. Exit code 1 can be a result, such as "objects differ" or "not
+/// allowed".
+const USAGE_EXIT_CODE: u8 = 2;
 
-/// Does what the command line says.
+/// Parses the command line and runs the command.
 pub fn main() -> ExitCode {
-    if let Some(code) = daemon::dns_standby::run_if_asked().or_else(complete::answer) {
+    if let Some(code) = daemon::dns_standby::run_if_requested().or_else(completion::run_if_requested) {
         return code;
     }
-    let words = match words() {
-        Ok(words) => words,
+    let argv = match command_line() {
+        Ok(argv) => argv,
         Err(error) => {
-            tell(&error.into());
-            return ExitCode::from(MISTAKE);
+            report_error(&error.into());
+            return ExitCode::from(USAGE_EXIT_CODE);
         }
     };
-    let arguments = match Arguments::try_parse_from(words) {
-        Ok(arguments) => arguments.settle(),
-        Err(error) => return instead(error),
+    let arguments = match Arguments::try_parse_from(argv) {
+        Ok(arguments) => arguments.resolve_user_flag(),
+        Err(error) => return handle_parse_error(error),
     };
-    let promises = promises(&arguments.command);
+    let must_complete = must_run_to_completion(&arguments.command);
     let is_strict = arguments.connection.given.warnings_as_errors;
     match start(arguments) {
         Ok(_) if is_strict && client::warnings() > 0 => {
-            print::note(&format!("error: the cluster has warned {} times", client::warnings()));
+            print::note(&format!("error: {} warning(s) received from the cluster", client::warnings()));
             ExitCode::FAILURE
         }
         Ok(code) => code,
-        Err(error) if print::is_closed_pipe(&error) && !promises => ExitCode::SUCCESS, // `xebec get pods | head`
+        Err(error) if print::is_closed_pipe(&error) && !must_complete => ExitCode::SUCCESS, // `xebec get pods | head`
         Err(error) => {
-            tell(&error);
+            report_error(&error);
             ExitCode::FAILURE
         }
     }
 }
 
-/// What was typed, as people prefer it, in words that clap understands.
-fn words() -> Result<Vec<OsString>, kuberc::KubercError> {
+/// Returns the command-line arguments with kuberc preferences applied, normalized for clap.
+fn command_line() -> Result<Vec<OsString>, kuberc::KubercError> {
     let root = Arguments::command();
-    let words = kuberc::apply(&root, std::env::args_os().collect())?;
-    Ok(args::spelled(&root, words))
+    let argv = kuberc::apply(&root, std::env::args_os().collect())?;
+    Ok(args::normalize_bool_flags(&root, argv))
 }
 
-/// What is no command of ours may be a plugin's.
-fn instead(error: clap::Error) -> ExitCode {
+/// Handles a parse error. An unknown subcommand is first tried as a plugin.
+fn handle_parse_error(error: clap::Error) -> ExitCode {
     let line: Vec<_> = std::env::args_os().skip(1).collect();
     let is_unknown = error.kind() == ErrorKind::InvalidSubcommand;
-    match is_unknown.then(|| verbs::plugin::stand_in(&line)).flatten() {
+    match is_unknown.then(|| commands::settings::plugin::exec_if_plugin(&line)).flatten() {
         Some(failed) => {
-            tell(&failed);
+            report_error(&failed);
             ExitCode::FAILURE
         }
         None => args::explain(error).exit(),
     }
 }
 
-/// Whether success says more than that there was something to read. Such a command ends with its reader too, and has not done all then.
-fn promises(command: &Command) -> bool {
+/// Whether a successful exit implies more than that output was printed. If the output pipe closes, such a command stops
+/// before its work is complete, so it must fail.
+fn must_run_to_completion(command: &Command) -> bool {
     match command {
         Command::Apply(_) | Command::Create(_) | Command::Delete(_) | Command::Change(_) | Command::Workload(_) => true,
         Command::Operator(command) => matches!(
@@ -119,11 +124,11 @@ fn promises(command: &Command) -> bool {
     }
 }
 
-fn tell(error: &anyhow::Error) {
-    match error.downcast_ref::<verbs::ReportedFailures>() {
-        None => print::note(&daemon::log::fatal(&advice::explain(error))),
-        Some(verbs::ReportedFailures(Some(count))) => print::note(count),
-        Some(verbs::ReportedFailures(None)) => {}
+fn report_error(error: &anyhow::Error) {
+    match error.downcast_ref::<commands::ReportedFailures>() {
+        None => print::note(&daemon::log::fatal(&error_hints::explain(error))),
+        Some(commands::ReportedFailures(Some(count))) => print::note(count),
+        Some(commands::ReportedFailures(None)) => {}
     }
 }
 
@@ -131,13 +136,13 @@ fn start(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let runtime = runtime(&arguments.command)?;
     let connection = arguments.connection.clone();
     let code = runtime.block_on(run(arguments));
-    let code = code.map_err(|error| runtime.block_on(client::look_further(&connection, error)));
-    // A thread may still sit in a read of standard input; nobody needs it any more.
+    let code = code.map_err(|error| runtime.block_on(client::explain_unknown_kind(&connection, error)));
+    // A thread may still be blocked reading standard input; do not wait for it.
     runtime.shutdown_background();
     code
 }
 
-/// Daemons use every core, the proxy by threads of its own; a client needs one thread.
+/// Daemons use every core (the ingress proxy does so with its own threads); client commands need only one thread.
 fn runtime(command: &Command) -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = match command {
         Command::Server(_) | Command::Agent(_) | Command::Ingress | Command::Dev(_) => {
@@ -153,84 +158,88 @@ fn runtime(command: &Command) -> std::io::Result<tokio::runtime::Runtime> {
 
 async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let connection = &arguments.connection;
-    let done = match arguments.command {
+    let result = match arguments.command {
         Command::Server(arguments) => daemon::server::run(*arguments).await,
         Command::Agent(arguments) => daemon::agent::run(*arguments).await,
         Command::Ingress => daemon::ingress::run(connection.clone()).await,
-        Command::Dev(arguments) => daemon::dev::run(arguments, connection.namespace.clone()).await,
-        Command::Machine(command) => return on_machine(command).await,
-        Command::Token(command) => verbs::token::run(connection, command).await,
-        Command::Cluster(command) => verbs::cluster::run(connection, command).await,
-        Command::Snapshot(command) => verbs::snapshot::run(connection, command).await,
-        Command::SecretsEncryption(command) => verbs::secrets_encryption::run(connection, command).await,
-        Command::Get(arguments) => verbs::get::run(connection, arguments).await,
-        Command::Describe(arguments) => verbs::describe::run(connection, arguments).await,
-        Command::Apply(arguments) => verbs::apply::run(connection, arguments).await,
-        Command::Diff(arguments) => return verbs::diff::run(connection, arguments).await,
-        Command::Plan(arguments) => return verbs::plan::run(connection, arguments).await,
-        Command::Create(arguments) => verbs::create::run(connection, arguments).await,
-        Command::Delete(arguments) => verbs::delete::run(connection, arguments).await,
-        Command::Change(command) => on_object(connection, command).await,
-        Command::Workload(command) => on_workload(connection, command).await,
-        Command::Pod(command) => return on_pod(connection, command).await,
-        Command::Operator(command) => return verbs::operators::run(connection, command).await,
-        Command::Events(arguments) => verbs::events::run(connection, arguments).await,
-        Command::Proxy(arguments) => verbs::proxy::run(connection, arguments).await,
-        Command::Kustomize(arguments) => verbs::kustomize::run(&arguments),
-        Command::Plugin(command) => verbs::plugin::run(&command),
-        Command::Options => verbs::options::run(),
-        Command::Completion(arguments) => verbs::completion::run(&arguments),
-        Command::Version(arguments) => verbs::version::run(connection, &arguments).await,
+        Command::Dev(arguments) => commands::machine::dev::run(arguments, connection.namespace.clone()).await,
+        Command::Machine(command) => return run_machine_command(command).await,
+        Command::Token(command) => commands::cluster::token::run(connection, command).await,
+        Command::Cluster(command) => commands::cluster::membership::run(connection, command).await,
+        Command::Snapshot(command) => commands::cluster::snapshot::run(connection, command).await,
+        Command::SecretsEncryption(command) => commands::cluster::secrets_encryption::run(connection, command).await,
+        Command::Get(arguments) => commands::basic::get::run(connection, arguments).await,
+        Command::Describe(arguments) => commands::debugging::describe::run(connection, arguments).await,
+        Command::Apply(arguments) => commands::advanced::apply::run(connection, arguments).await,
+        Command::Diff(arguments) => return commands::advanced::diff::run(connection, arguments).await,
+        Command::Plan(arguments) => return commands::deploy::plan::run(connection, arguments).await,
+        Command::Create(arguments) => commands::basic::create::run(connection, arguments).await,
+        Command::Delete(arguments) => commands::basic::delete::run(connection, arguments).await,
+        Command::Change(command) => run_change_command(connection, command).await,
+        Command::Workload(command) => run_workload_command(connection, command).await,
+        Command::Pod(command) => return run_pod_command(connection, command).await,
+        Command::Operator(command) => return commands::operators::run(connection, command).await,
+        Command::Events(arguments) => commands::debugging::events::run(connection, arguments).await,
+        Command::Proxy(arguments) => commands::debugging::proxy::run(connection, arguments).await,
+        Command::Kustomize(arguments) => commands::advanced::kustomize::run(&arguments),
+        Command::Plugin(command) => commands::settings::plugin::run(&command),
+        Command::Options => commands::settings::options::run(),
+        Command::Completion(arguments) => completion::script::run(&arguments),
+        Command::Version(arguments) => commands::discovery::version::run(connection, &arguments).await,
     };
-    done.map(|()| ExitCode::SUCCESS)
+    result.map(|()| ExitCode::SUCCESS)
 }
 
-async fn on_machine(command: MachineCommand) -> anyhow::Result<ExitCode> {
-    let done = match command {
-        MachineCommand::Check(arguments) => return check::run(&arguments).await,
-        MachineCommand::Install(command) => install::run(command).await,
-        MachineCommand::Uninstall(arguments) => uninstall::run(&arguments).await,
-        MachineCommand::Image(command) => verbs::image::run(command).await,
-        MachineCommand::Man(arguments) => verbs::man::run(&arguments),
+async fn run_machine_command(command: MachineCommand) -> anyhow::Result<ExitCode> {
+    let result = match command {
+        MachineCommand::Check(arguments) => return commands::machine::check::run(&arguments).await,
+        MachineCommand::Install(command) => commands::machine::install::run(command).await,
+        MachineCommand::Uninstall(arguments) => commands::machine::uninstall::run(&arguments).await,
+        MachineCommand::Image(command) => commands::machine::image::run(command).await,
+        MachineCommand::Man(arguments) => commands::settings::man::run(&arguments),
     };
-    done.map(|()| ExitCode::SUCCESS)
+    result.map(|()| ExitCode::SUCCESS)
 }
 
-async fn on_object(connection: &Connection, command: ChangeCommand) -> anyhow::Result<()> {
+async fn run_change_command(connection: &Connection, command: ChangeCommand) -> anyhow::Result<()> {
     match command {
-        ChangeCommand::Edit(arguments) => verbs::edit::run(connection, arguments).await,
-        ChangeCommand::Label(arguments) => verbs::label::run(connection, arguments, verbs::label::LABELS).await,
-        ChangeCommand::Annotate(arguments) => verbs::label::run(connection, arguments, verbs::label::ANNOTATIONS).await,
-        ChangeCommand::Patch(arguments) => verbs::patch::run(connection, arguments).await,
-        ChangeCommand::Replace(arguments) => verbs::replace::run(connection, arguments).await,
+        ChangeCommand::Edit(arguments) => commands::basic::edit::run(connection, arguments).await,
+        ChangeCommand::Label(arguments) => {
+            commands::basic::label::run(connection, arguments, commands::basic::label::LABELS).await
+        }
+        ChangeCommand::Annotate(arguments) => {
+            commands::basic::label::run(connection, arguments, commands::basic::label::ANNOTATIONS).await
+        }
+        ChangeCommand::Patch(arguments) => commands::advanced::patch::run(connection, arguments).await,
+        ChangeCommand::Replace(arguments) => commands::advanced::replace::run(connection, arguments).await,
     }
 }
 
-async fn on_workload(connection: &Connection, command: WorkloadCommand) -> anyhow::Result<()> {
+async fn run_workload_command(connection: &Connection, command: WorkloadCommand) -> anyhow::Result<()> {
     match command {
-        WorkloadCommand::Up(arguments) => verbs::up::run(connection, arguments).await,
-        WorkloadCommand::Rollout(command) => verbs::rollout::run(connection, command).await,
-        WorkloadCommand::Wait(arguments) => verbs::wait::run(connection, arguments).await,
-        WorkloadCommand::Scale(arguments) => verbs::scale::run(connection, arguments).await,
-        WorkloadCommand::Set(command) => verbs::set::run(connection, command).await,
-        WorkloadCommand::Expose(arguments) => verbs::expose::run(connection, arguments).await,
-        WorkloadCommand::Autoscale(arguments) => verbs::autoscale::run(connection, arguments).await,
+        WorkloadCommand::Up(arguments) => commands::deploy::up::run(connection, arguments).await,
+        WorkloadCommand::Rollout(command) => commands::deploy::rollout::run(connection, command).await,
+        WorkloadCommand::Wait(arguments) => commands::advanced::wait::run(connection, arguments).await,
+        WorkloadCommand::Scale(arguments) => commands::deploy::scale::run(connection, arguments).await,
+        WorkloadCommand::Set(command) => commands::basic::set::run(connection, command).await,
+        WorkloadCommand::Expose(arguments) => commands::basic::expose::run(connection, arguments).await,
+        WorkloadCommand::Autoscale(arguments) => commands::deploy::autoscale::run(connection, arguments).await,
     }
 }
 
-async fn on_pod(connection: &Connection, command: PodCommand) -> anyhow::Result<ExitCode> {
-    let done = match command {
-        PodCommand::Logs(arguments) => verbs::logs::run(connection, arguments).await,
-        PodCommand::Why(arguments) => verbs::why::run(connection, arguments).await,
-        PodCommand::Exec(arguments) => return verbs::exec::run(connection, arguments).await,
-        PodCommand::Attach(arguments) => verbs::attach::run(connection, arguments).await,
-        PodCommand::Debug(arguments) => verbs::debug::run(connection, arguments).await,
-        PodCommand::Cp(arguments) => verbs::cp::run(connection, arguments).await,
-        PodCommand::Run(arguments) => return verbs::run::run(connection, arguments).await,
-        PodCommand::PortForward(arguments) => verbs::port_forward::run(connection, arguments).await,
-        PodCommand::Top(arguments) => verbs::top::run(connection, arguments).await,
+async fn run_pod_command(connection: &Connection, command: PodCommand) -> anyhow::Result<ExitCode> {
+    let result = match command {
+        PodCommand::Logs(arguments) => commands::debugging::logs::run(connection, arguments).await,
+        PodCommand::Why(arguments) => commands::debugging::why::run(connection, arguments).await,
+        PodCommand::Exec(arguments) => return commands::debugging::exec::run(connection, arguments).await,
+        PodCommand::Attach(arguments) => commands::debugging::attach::run(connection, arguments).await,
+        PodCommand::Debug(arguments) => commands::debugging::debug::run(connection, arguments).await,
+        PodCommand::Cp(arguments) => commands::debugging::cp::run(connection, arguments).await,
+        PodCommand::Run(arguments) => return commands::basic::run::run(connection, arguments).await,
+        PodCommand::PortForward(arguments) => commands::debugging::port_forward::run(connection, arguments).await,
+        PodCommand::Top(arguments) => commands::cluster::top::run(connection, arguments).await,
     };
-    done.map(|()| ExitCode::SUCCESS)
+    result.map(|()| ExitCode::SUCCESS)
 }
 
 #[cfg(test)]
@@ -238,10 +247,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_changes_something_does_not_succeed_by_half() {
+    fn mutating_commands_must_run_to_completion() {
         let check = |line: &str, expected: bool| {
             let command = Arguments::parse_from(line.split(' ')).command;
-            assert_eq!(promises(&command), expected, "{line}");
+            assert_eq!(must_run_to_completion(&command), expected, "{line}");
         };
         check("xebec drain n1", true);
         check("xebec delete pods --all", true);

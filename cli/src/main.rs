@@ -1,4 +1,5 @@
-//! The program: its allocator, and a call of the library. cargo compiles a library beside those that it uses, a program only after them.
+//! The `xebec` binary: sets the allocator and calls the library. The code is in a library because cargo compiles a
+//! library in parallel with its dependencies, but a binary only after them.
 
 #[cfg(feature = "jemalloc")]
 mod allocator;

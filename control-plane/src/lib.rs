@@ -1,50 +1,33 @@
-//! The masters. Each directory uses only those on lower lines, tests excepted (`xtask/src/tidy/floors.rs`):
+//! The control plane, which runs on the masters: it assembles the API server (`xebec-apiserver`), the store, the
+//! controllers and the scheduler. Each module may use only those on lower lines, except in tests:
 //!
 //! ```text
-//!  server fuzzing                     the listener, and the assembly of all parts; entry points for the fuzz targets
-//!  acme manifests                     certificates by ACME; what a master's directory of manifests makes of the cluster
-//!  rest grpc cluster runtime          the two APIs; operations on the cluster itself; what only the leader does
-//!  nodes aggregation                  sessions with node agents; APIs that other servers provide
-//!  registry                           the verbs of the API, once for all kinds
-//!  admission bootstrap                what a cluster adds to objects and refuses; joining
-//!  pki conversion                     certificates; versions of custom objects
-//!  fairness audit metrics             whose request is next; records of requests; metrics
-//!  authn webhooks                     authentication; calling webhooks
-//!  authz outbound                     authorization; connections to pods, Services and hosts
-//!  request cache                      a request as it arrives (caller, path, options); the watch cache, with objects and their keys
-//!  environment backend                time and randomness; the store as a trait
-//!  aside throttle                     work that must hold up no request: one that takes long, and many at once
-//!  encryption                         how Secrets are stored: the format, the keys, and which of them is used
+//!  server                             the listener and the wiring of all parts
+//!  acme manifests                     ACME certificates; applying a master's manifests directory
+//!  grpc cluster                       the gRPC API; cluster operations
+//!  controller_manager                 runs the controllers and the scheduler on the leader
+//!  agent_sessions bootstrap           sessions with node agents; joining the cluster
+//!  pki throttle                       certificates; limiting concurrent work
 //! ```
 
-mod acme;
-pub mod admission;
-pub mod aggregation;
-mod aside;
-pub mod audit;
-pub mod authn;
-pub mod authz;
-pub mod backend;
-pub mod bootstrap;
-pub mod cache;
-pub mod cluster;
-pub mod conversion;
-pub mod encryption;
-pub mod environment;
-pub mod fairness;
-#[cfg(feature = "fuzzing")]
-#[doc(hidden)]
-pub mod fuzzing;
-pub mod grpc;
-mod manifests;
-pub mod metrics;
-pub mod nodes;
-pub mod outbound;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 pub mod pki;
-pub mod registry;
-pub mod request;
-pub mod rest;
-pub mod runtime;
-pub mod server;
 mod throttle;
-pub mod webhooks;
+
+pub mod agent_sessions;
+pub mod bootstrap;
+
+pub mod cluster;
+pub mod controller_manager;
+pub mod grpc;
+
+mod acme;
+mod manifests;
+
+pub mod server;
+
+mod compat;
+
+#[doc(hidden)]
+pub use compat::*;

@@ -1,19 +1,21 @@
-//! How fast a master begins writes of its own: those of controllers, of the scheduler, and of what nodes report.
+//! Throttles how fast a master starts its own writes: those of the controllers, of the scheduler, and for node reports.
 //!
-//! There may be work for tens of thousands at once. If all began, every task on the threads of requests would wait seconds for each of its
-//! turns: users' requests, what followers forward, and the writes themselves, which would run out of time and be tried again. So a few
-//! begin each time that these threads have been through what else they had to do. That costs a master with idle processors nothing, and
-//! a write that waits for a disk or a webhook keeps no other from beginning.
+//! Tens of thousands of writes may be ready at once. If all started, every task on the request threads would wait
+//! seconds each time it is scheduled: user requests, requests forwarded by followers, and the writes themselves, which
+//! would time out and be retried. So only a few start each time those threads have run their other ready tasks. This
+//! costs nothing on a master with idle CPUs, and a write that waits for a disk or a webhook does not delay the start of
+//! others.
 
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
-/// So many begin together. They share a message to each master and its sync, and take some milliseconds of a processor.
+/// How many writes start together. They share one message to each master and one fsync, and take a few milliseconds of
+/// CPU time.
 const BURST: usize = 16;
 
-/// One queue of writes, first come first served. A clone is another handle.
+/// A FIFO queue of writes. Clones share the queue.
 #[derive(Clone)]
 pub(crate) struct Throttle(Arc<Semaphore>);
 
@@ -24,9 +26,9 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Waits until a write may begin. Its deadline counts from then.
+    /// Waits until a write may start. The write's deadline should count from then.
     pub(crate) async fn wait(&self) {
-        let _place = self.0.acquire().await;
+        let _permit = self.0.acquire().await;
         yield_now().await;
     }
 }
@@ -38,36 +40,36 @@ mod tests {
 
     use super::*;
 
-    /// Writes that never end, and how many of them have begun.
+    /// Spawns `count` writes that never finish, and returns a counter of those that have started.
     fn flood(count: usize) -> Arc<AtomicUsize> {
-        let (throttle, begun) = (Throttle::default(), Arc::new(AtomicUsize::new(0)));
+        let (throttle, started) = (Throttle::default(), Arc::new(AtomicUsize::new(0)));
         for _ in 0..count {
-            let (throttle, begun) = (throttle.clone(), begun.clone());
+            let (throttle, started) = (throttle.clone(), started.clone());
             tokio::spawn(async move {
                 throttle.wait().await;
-                begun.fetch_add(1, Ordering::Relaxed);
+                started.fetch_add(1, Ordering::Relaxed);
                 pending::<()>().await;
             });
         }
-        begun
+        started
     }
 
-    /// How many have begun when it has its turn.
-    async fn request(begun: Arc<AtomicUsize>) -> usize {
-        tokio::spawn(async move { begun.load(Ordering::Relaxed) }).await.unwrap()
+    /// Simulates a request, and returns how many writes had started when it ran.
+    async fn request(started: Arc<AtomicUsize>) -> usize {
+        tokio::spawn(async move { started.load(Ordering::Relaxed) }).await.unwrap()
     }
 
     #[tokio::test]
-    async fn a_request_waits_for_a_few_writes_and_no_write_for_the_end_of_another() {
+    async fn requests_wait_for_few_writes_and_slow_writes_block_no_others() {
         const WRITES: usize = 10_000;
-        let begun = flood(WRITES);
-        // From here on all stand in line.
+        let started = flood(WRITES);
+        // After this, all writes are queued.
         tokio::spawn(async {}).await.unwrap();
-        let mut before = begun.load(Ordering::Relaxed);
-        assert!(before < WRITES / 2, "{before} have begun at once");
+        let mut before = started.load(Ordering::Relaxed);
+        assert!(before < WRITES / 2, "{before} writes started at once");
         while before < WRITES {
-            let now = request(begun.clone()).await;
-            assert!(now - before <= 4 * BURST, "a request has waited for {} writes", now - before);
+            let now = request(started.clone()).await;
+            assert!(now - before <= 4 * BURST, "a request waited for {} writes", now - before);
             before = now;
         }
     }

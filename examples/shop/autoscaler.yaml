@@ -1,4 +1,4 @@
-# Opens more tills while visitors keep them busy, and closes them soon after the visitors have left.
+# Scales the `till` Deployment up under CPU load, and back down soon after the load stops.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

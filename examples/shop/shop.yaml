@@ -1,5 +1,5 @@
-# The shop: six tills behind one door, and a visitor who stands in the street.
-# Both images are made on this machine by `cargo xtask up`; nothing is pulled.
+# The sample application: six HTTP server pods (`till`) behind a Service, and a client pod (`visitor`).
+# `cargo xtask up` builds both images locally; nothing is pulled.
 apiVersion: v1
 kind: Namespace
 metadata:

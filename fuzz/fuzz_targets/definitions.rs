@@ -1,15 +1,15 @@
-//! Definitions of custom kinds: their schemas, rules and columns, and how OpenAPI shows them.
+//! CustomResourceDefinitions: schemas, validation rules, printer columns and their OpenAPI representation.
 #![cfg_attr(not(test), no_main)]
 
 use libfuzzer_sys::fuzz_target;
 use serde_json::json;
-use xebec_api::custom::{self, Names};
-use xebec_api::decode;
-use xebec_api::kinds::CUSTOM_RESOURCE_DEFINITION;
+use xebec_kinds::custom::{self, Names};
+use xebec_kinds::kinds::CUSTOM_RESOURCE_DEFINITION;
+use xebec_model::encoding::decode;
 
 fuzz_target!(|bytes: &[u8]| {
     let Ok(value) = decode::json_or_yaml(bytes) else { return };
-    // Either a whole definition, or the schema of one.
+    // The input is either a whole CRD or only its schema.
     let mut definition = match value.get("spec") {
         Some(_) => value,
         None => json!({"metadata": {"name": "as.b.c"}, "spec": {

@@ -1,5 +1,4 @@
-//! What a node agent reads: image archives that somebody put into its directory, containers' logs, what the kernel says of flows, and
-//! replies of DNS servers.
+//! Inputs of the node agent: image archives placed in its directory, container logs, conntrack dumps and DNS replies.
 #![cfg_attr(not(test), no_main)]
 
 use std::hint::black_box;
@@ -8,27 +7,28 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use xebec_node_agent::fuzzing;
-use xebec_node_agent::images::ImageArchive;
-use xebec_node_plan::logline::{self, Lines};
+use xebec_node_agent::image_format::ImageArchive;
+use xebec_node_plan::container::logline;
+use xebec_node_plan::container::logline::LineSplitter;
 
 /// A scratch directory of this process.
 static SCRATCH: LazyLock<PathBuf> = LazyLock::new(|| {
     let directory = std::env::temp_dir().join(format!("xebec-fuzz-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("a directory");
+    std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
     directory
 });
 
 fn open_archive(bytes: &[u8]) {
     let path = SCRATCH.join("images");
-    std::fs::write(&path, bytes).expect("a file");
+    std::fs::write(&path, bytes).expect("the temporary directory is writable");
     drop(ImageArchive::open(&path, &SCRATCH));
 }
 
-/// What an archive may hold, by the names that its documents use.
+/// The file names that an image archive may contain.
 const NAMES: [&str; 6] =
     ["manifest.json", "index.json", "oci-layout", "config.json", "blobs/sha256/a", "blobs/sha256/b"];
 
-/// A tar file: lines are documents, the first byte of each says which.
+/// Builds a tar archive with one file per input line. The first byte of a line selects the file name.
 fn build_archive(bytes: &[u8]) -> Vec<u8> {
     let mut tar = tar::Builder::new(Vec::new());
     for line in bytes.split(|byte| *byte == b'\n') {
@@ -37,20 +37,22 @@ fn build_archive(bytes: &[u8]) -> Vec<u8> {
         header.set_size(content.len() as u64);
         header.set_cksum();
         let name = NAMES[usize::from(*choice) % NAMES.len()];
-        tar.append_data(&mut header, name, content).expect("memory takes all");
+        tar.append_data(&mut header, name, content).expect("writing to memory cannot fail");
     }
-    tar.into_inner().expect("memory takes all")
+    tar.into_inner().expect("writing to memory cannot fail")
 }
 
-/// In whatever pieces a container writes, its lines are the same.
-fn logs(bytes: &[u8], piece: usize) {
-    let read = |piece: usize| {
-        let (mut lines, mut seen) = (Lines::default(), Vec::new());
-        bytes.chunks(piece).for_each(|chunk| lines.push(chunk, |whole, line| seen.push((whole, line.to_vec()))));
-        lines.finish(|whole, line| seen.push((whole, line.to_vec())));
+/// Log lines must not depend on how the container's output is split into chunks.
+fn logs(bytes: &[u8], chunk_size: usize) {
+    let read = |chunk_size: usize| {
+        let (mut lines, mut seen) = (LineSplitter::default(), Vec::new());
+        bytes
+            .chunks(chunk_size)
+            .for_each(|chunk| lines.push(chunk, |is_complete, line| seen.push((is_complete, line.to_vec()))));
+        lines.finish(|is_complete, line| seen.push((is_complete, line.to_vec())));
         seen
     };
-    assert_eq!(read(piece), read(bytes.len().max(1)));
+    assert_eq!(read(chunk_size), read(bytes.len().max(1)));
     for line in bytes.split(|byte| *byte == b'\n') {
         if let Some(record) = logline::parse(line) {
             black_box(record.timestamp());

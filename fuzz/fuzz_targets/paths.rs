@@ -1,8 +1,8 @@
-//! Request paths: what is authorized is what is looked up, so no segment may be ambiguous.
+//! Request paths: authorization and lookup must agree on the target, so no segment may be ambiguous.
 #![cfg_attr(not(test), no_main)]
 
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {
-    xebec_control_plane::fuzzing::request_path(text);
+    xebec_apiserver::fuzzing::request_path(text);
 });

@@ -1,8 +1,9 @@
-//! Protobuf bodies, with and without their envelope: what is taken is an object of its kind, and stays one.
+//! Protobuf bodies, with and without their envelope: accepted input matches the schema of its kind and survives a JSON
+//! round trip.
 #![cfg_attr(not(test), no_main)]
 
 use libfuzzer_sys::fuzz_target;
-use xebec_api::{kinds, protobuf};
+use xebec_kinds::{kinds, protobuf};
 
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![(number << 3) | 2];
@@ -25,9 +26,9 @@ fuzz_target!(|bytes: &[u8]| {
     let Ok(mut object) = protobuf::decode(&body) else { return };
     assert_eq!(kind.check_schema(&object), Ok(vec![]), "{object}");
     kind.canonicalize(&mut object);
-    let mut again = object.clone();
-    kind.canonicalize(&mut again);
-    assert_eq!(again, object);
+    let mut second_pass = object.clone();
+    kind.canonicalize(&mut second_pass);
+    assert_eq!(second_pass, object);
     let text = object.to_string();
-    assert_eq!(xebec_api::decode::json(text.as_bytes()).as_ref(), Ok(&object), "{text}");
+    assert_eq!(xebec_model::encoding::decode::json(text.as_bytes()).as_ref(), Ok(&object), "{text}");
 });

@@ -1,16 +1,17 @@
-//! Selectors: what is taken can be written and read again, and selects the same.
+//! Label and field selectors: accepted input survives formatting and parsing again.
 #![cfg_attr(not(test), no_main)]
 
 use libfuzzer_sys::fuzz_target;
-use xebec_api::{FieldSelector, LabelSelector};
+use xebec_kinds::FieldSelector;
+use xebec_model::LabelSelector;
 
 fuzz_target!(|text: &str| {
     if let Ok(selector) = LabelSelector::parse(text) {
-        let again = LabelSelector::parse(&selector.to_string()).expect("what was written can be read");
-        assert_eq!(selector, again, "{text:?}");
+        let reparsed = LabelSelector::parse(&selector.to_string()).expect("a formatted selector parses");
+        assert_eq!(selector, reparsed, "{text:?}");
     }
     if let Ok(selector) = FieldSelector::parse(text) {
-        let again = FieldSelector::parse(&selector.to_string()).expect("what was written can be read");
-        assert_eq!(selector.to_string(), again.to_string(), "{text:?}");
+        let reparsed = FieldSelector::parse(&selector.to_string()).expect("a formatted selector parses");
+        assert_eq!(selector.to_string(), reparsed.to_string(), "{text:?}");
     }
 });

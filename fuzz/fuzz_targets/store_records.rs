@@ -1,4 +1,5 @@
-//! What the store reads from disks and peers: commands and versions, the log, snapshots, checkpoints, messages of Raft.
+//! Data that the store reads from disk and from peers: commands and versions, the WAL, snapshots, checkpoints and Raft
+//! messages.
 #![cfg_attr(not(test), no_main)]
 
 use bytes::Bytes;

@@ -1,8 +1,8 @@
-//! What clients of exec and port-forward send: frames and headers of SPDY, messages of the channel protocols.
+//! Input from exec and port-forward clients: SPDY frames and headers, and channel protocol messages.
 #![cfg_attr(not(test), no_main)]
 
 use libfuzzer_sys::fuzz_target;
-use xebec_control_plane::fuzzing;
+use xebec_apiserver::fuzzing;
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((choice, rest)) = bytes.split_first() else { return };

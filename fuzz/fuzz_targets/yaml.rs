@@ -2,11 +2,11 @@
 #![cfg_attr(not(test), no_main)]
 
 use libfuzzer_sys::fuzz_target;
-use xebec_api::yaml::Reader;
-use xebec_api::{manifest, text};
+use xebec_model::encoding::yaml::Reader;
+use xebec_model::encoding::{manifest, text};
 
 fuzz_target!(|bytes: &[u8]| {
-    drop(xebec_api::decode::yaml(bytes));
+    drop(xebec_model::encoding::decode::yaml(bytes));
     if let Ok(text) = text::decode(bytes.to_vec()) {
         drop(manifest::parse(&text, "file", Reader::Master));
     }

@@ -1,4 +1,5 @@
-//! Admission: everything that is created is marked as seen; then what is not marked, and gunpowder, is refused.
+//! Admission webhooks. The mutating webhook labels every new object; the validating webhook denies objects without that
+//! label and objects whose `cargo` is `gunpowder`.
 
 use anyhow::{Context, Result};
 use base64::Engine;
@@ -8,48 +9,48 @@ use serde_json::{Value, json};
 use crate::reply::Reply;
 use crate::request::Request;
 
-const MARK: &str = "seen-by";
+const SEEN_BY_LABEL: &str = "seen-by";
 
-/// Marks the object with the name of this pod.
+/// Labels the object with the name of this pod.
 pub(crate) fn mutate(request: &Request) -> Result<Reply> {
-    let asked = asked(request)?;
-    let mut labels = asked["object"]["metadata"]["labels"].clone();
+    let admission_request = admission_request(request)?;
+    let mut labels = admission_request["object"]["metadata"]["labels"].clone();
     if !labels.is_object() {
         labels = json!({});
     }
-    labels[MARK] = json!(own_name());
+    labels[SEEN_BY_LABEL] = json!(pod_name());
     let patch = json!([{"op": "add", "path": "/metadata/labels", "value": labels}]).to_string();
-    Ok(answer(json!({
-        "uid": asked["uid"], "allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(patch)})))
+    Ok(review_reply(json!({
+        "uid": admission_request["uid"], "allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(patch)})))
 }
 
-/// Refuses what was not marked before, and gunpowder.
+/// Denies objects that lack the label or whose `cargo` is `gunpowder`.
 pub(crate) fn validate(request: &Request) -> Result<Reply> {
-    let asked = asked(request)?;
-    let why_not = objection(&asked["object"]);
-    let mut response = json!({"uid": asked["uid"], "allowed": why_not.is_none()});
-    if let Some(message) = why_not {
+    let admission_request = admission_request(request)?;
+    let denial = denial_reason(&admission_request["object"]);
+    let mut response = json!({"uid": admission_request["uid"], "allowed": denial.is_none()});
+    if let Some(message) = denial {
         response["status"] = json!({"code": 403, "reason": "Forbidden", "message": message});
     }
-    Ok(answer(response))
+    Ok(review_reply(response))
 }
 
-fn objection(object: &Value) -> Option<&'static str> {
-    if object["metadata"]["labels"][MARK].is_null() {
-        return Some("nobody has seen it");
+fn denial_reason(object: &Value) -> Option<&'static str> {
+    if object["metadata"]["labels"][SEEN_BY_LABEL].is_null() {
+        return Some("the seen-by label is missing");
     }
     (object["data"]["cargo"] == "gunpowder").then_some("gunpowder stays ashore")
 }
 
-fn asked(request: &Request) -> Result<Value> {
-    let mut review: Value = serde_json::from_slice(&request.body).context("a review is JSON")?;
+fn admission_request(request: &Request) -> Result<Value> {
+    let mut review: Value = serde_json::from_slice(&request.body).context("parse the AdmissionReview")?;
     Ok(review["request"].take())
 }
 
-fn answer(response: Value) -> Reply {
+fn review_reply(response: Value) -> Reply {
     Reply::json(&json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}))
 }
 
-fn own_name() -> String {
+fn pod_name() -> String {
     std::env::var("HOSTNAME").unwrap_or_default()
 }

@@ -1,22 +1,22 @@
-//! Whether somebody may: the masters are asked, by a SubjectAccessReview.
+//! Authorizes requests by sending a SubjectAccessReview to the control plane.
 
 use anyhow::Result;
 use serde_json::{Value, json};
 
+use crate::api_client::ApiClient;
 use crate::authentication::User;
-use crate::masters::Masters;
-use crate::metrics::{VERSION, path_of};
+use crate::metrics::{VERSION, parse_path};
 use crate::request::Request;
 
-const REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
+const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
-/// Why the user may not ask that; `None` if they may.
-pub(crate) fn refusal(masters: &Masters, user: &User, request: &Request) -> Result<Option<String>> {
+/// Returns why the request is denied, or `None` if it is allowed.
+pub(crate) fn denial_reason(masters: &ApiClient, user: &User, request: &Request) -> Result<Option<String>> {
     let review = json!({
         "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec(user, request)});
-    let status = &masters.review(REVIEWS, &review)?["status"];
-    let refusal = || format!("user {:?} cannot {} {}: {}", user.name, request.method, request.path(), status["reason"]);
-    Ok((status["allowed"] != true).then(refusal))
+    let status = &masters.review(ACCESS_REVIEWS, &review)?["status"];
+    let message = || format!("user {:?} cannot {} {}: {}", user.name, request.method, request.path(), status["reason"]);
+    Ok((status["allowed"] != true).then(message))
 }
 
 fn spec(user: &User, request: &Request) -> Value {
@@ -26,14 +26,14 @@ fn spec(user: &User, request: &Request) -> Value {
     spec
 }
 
-/// What is asked, in the words of authorization.
+/// Returns the name and value of the review's attributes field for the request.
 fn attributes(request: &Request) -> (&'static str, Value) {
-    let reads = request.method == "GET";
-    let Some(path) = path_of(request.path()) else {
+    let is_read = request.method == "GET";
+    let Some(path) = parse_path(request.path()) else {
         let verb = request.method.to_ascii_lowercase();
         return ("nonResourceAttributes", json!({"path": request.path(), "verb": verb}));
     };
-    let verb = match (reads, path.name.is_empty()) {
+    let verb = match (is_read, path.name.is_empty()) {
         (true, true) => "list",
         (true, false) => "get",
         (false, _) => "update",

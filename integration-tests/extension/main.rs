@@ -1,5 +1,5 @@
-//! A server in a pod that masters ask, as those of other people: it serves `metrics.k8s.io/v1beta1` behind an APIService, with what the
-//! nodes say that they use, and an external metric for autoscalers; and it is asked about admission.
+//! An extension server that runs in a pod, as third-party ones do. It serves `metrics.k8s.io/v1beta1` behind an
+//! APIService from the usage that nodes report, an external metric for autoscalers, and admission webhooks.
 //!
 //! ```text
 //!  kubectl top ─► master ─ front proxy's certificate, X-Remote-* ─► authentication ─► authorization ─► metrics
@@ -7,13 +7,13 @@
 //!  master ─ AdmissionReview ─► admission
 //! ```
 //!
-//! Whom to believe, it reads from the ConfigMap `kube-system/extension-apiserver-authentication` when it starts; its own certificate
-//! is in `/tls`. It knows the masters by its ServiceAccount alone.
+//! At startup it reads its authentication settings from the ConfigMap `kube-system/extension-apiserver-authentication`.
+//! Its serving certificate is in `/tls`. It reaches the API server with its ServiceAccount only.
 
 mod admission;
+mod api_client;
 mod authentication;
 mod authorization;
-mod masters;
 mod metrics;
 mod reply;
 mod request;
@@ -23,8 +23,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
+use api_client::ApiClient;
 use authentication::Authenticator;
-use masters::Masters;
 use reply::Reply;
 use request::Request;
 
@@ -39,32 +39,32 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<()> {
-    let masters = Masters::of_this_pod()?;
-    let authenticator = Authenticator::read(&masters)?;
+    let api = ApiClient::in_cluster()?;
+    let authenticator = Authenticator::read(&api)?;
     let tls = server::tls(authenticator.proxy_ca())?;
-    server::serve(&tls, &|request: &Request| answer(&masters, &authenticator, request))
+    server::serve(&tls, &|request: &Request| handle(&api, &authenticator, request))
 }
 
-/// Whoever fails to find out answers 500, with the reason.
-fn answer(masters: &Masters, authenticator: &Authenticator, request: &Request) -> Reply {
-    let answered = match request.path() {
+/// Routes a request. An internal error becomes a 500 response with the reason.
+fn handle(api: &ApiClient, authenticator: &Authenticator, request: &Request) -> Reply {
+    let result = match request.path() {
         "/readyz" => Ok(Reply::text("ok")),
         "/mutate" => admission::mutate(request),
         "/validate" => admission::validate(request),
-        _ => serve(masters, authenticator, request),
+        _ => serve(api, authenticator, request),
     };
-    answered.unwrap_or_else(|error| {
+    result.unwrap_or_else(|error| {
         eprintln!("{} {}: {error:#}", request.method, request.uri);
         Reply::status(500, "InternalError", &format!("{error:#}"))
     })
 }
 
-fn serve(masters: &Masters, authenticator: &Authenticator, request: &Request) -> Result<Reply> {
-    let Some(user) = authenticator.user(masters, request)? else {
+fn serve(api: &ApiClient, authenticator: &Authenticator, request: &Request) -> Result<Reply> {
+    let Some(user) = authenticator.user(api, request)? else {
         return Ok(Reply::status(401, "Unauthorized", "Unauthorized"));
     };
-    if let Some(why_not) = authorization::refusal(masters, &user, request)? {
-        return Ok(Reply::status(403, "Forbidden", &why_not));
+    if let Some(reason) = authorization::denial_reason(api, &user, request)? {
+        return Ok(Reply::status(403, "Forbidden", &reason));
     }
-    metrics::answer(masters, request)
+    metrics::handle(api, request)
 }

@@ -1,38 +1,38 @@
-//! `metrics.k8s.io/v1beta1`: what nodes and pods use, as the nodes say it (`nodes/NAME/proxy/stats/summary`), of those nodes and pods that
-//! there are. A node that says nothing is left out, with its pods, and so is a container that was measured only once. And
-//! `external.metrics.k8s.io/v1beta1`: a queue outside of the cluster, which is always as long.
+//! Serves `metrics.k8s.io/v1beta1`: the usage of existing nodes and pods, from `nodes/NAME/proxy/stats/summary`. A node
+//! that does not respond is omitted with its pods, as is a container with only one sample. Also serves
+//! `external.metrics.k8s.io/v1beta1`, with the constant length of a queue outside the cluster.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::masters::Masters;
+use crate::api_client::ApiClient;
 use crate::reply::Reply;
 use crate::request::Request;
 
 const GROUP: &str = "metrics.k8s.io";
 const EXTERNAL: &str = "external.metrics.k8s.io";
 pub(crate) const VERSION: &str = "v1beta1";
-/// What nodes measure in one go: their CPU figures are means of that time.
+/// The sampling interval of nodes, over which their CPU usage is averaged.
 const WINDOW: &str = "10s";
-/// What of a query says which objects are meant.
+/// The query parameters that select objects.
 const SELECTORS: [&str; 2] = ["labelSelector", "fieldSelector"];
 
-/// What a path below a group's version names.
+/// The parts of a resource path below a group version.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ResourcePath<'a> {
     pub(crate) group: &'static str,
-    /// Empty: all.
+    /// Empty for all namespaces.
     pub(crate) namespace: &'a str,
     /// `nodes` or `pods`, or the name of an external metric.
     pub(crate) resource: &'a str,
-    /// Empty: all.
+    /// Empty for a list.
     pub(crate) name: &'a str,
 }
 
-/// Reads a path; `None` for one that names no resource.
-pub(crate) fn path_of(path: &str) -> Option<ResourcePath<'_>> {
+/// Parses a path. Returns `None` if it names no resource.
+pub(crate) fn parse_path(path: &str) -> Option<ResourcePath<'_>> {
     let (named, rest) = path.strip_prefix("/apis/")?.split_once('/')?;
     let (group, rest) = ([GROUP, EXTERNAL].into_iter().find(|group| *group == named)?, rest.strip_prefix(VERSION)?);
     let segments: Vec<&str> = rest.split('/').filter(|segment| !segment.is_empty()).collect();
@@ -48,21 +48,21 @@ pub(crate) fn path_of(path: &str) -> Option<ResourcePath<'_>> {
     Some(ResourcePath { group, namespace, resource, name })
 }
 
-/// Answers somebody who may ask.
-pub(crate) fn answer(masters: &Masters, request: &Request) -> Result<Reply> {
+/// Serves an authorized request.
+pub(crate) fn handle(api: &ApiClient, request: &Request) -> Result<Reply> {
     if request.method != "GET" {
         return Ok(Reply::status(405, "MethodNotAllowed", "metrics can only be read"));
     }
-    let Some(path) = path_of(request.path()) else {
-        return Ok(document(request.path()).as_ref().map_or_else(not_found, Reply::json));
+    let Some(path) = parse_path(request.path()) else {
+        return Ok(discovery_document(request.path()).as_ref().map_or_else(not_found, Reply::json));
     };
     if path.group == EXTERNAL {
         return Ok(if path.resource == "queue" { Reply::json(&queue()) } else { not_found() });
     }
-    let selected = request.parameters(&SELECTORS);
+    let selectors = request.parameters(&SELECTORS);
     let items = match path.resource {
-        "nodes" => nodes(masters, &selected)?,
-        "pods" => pods(masters, path.namespace, &selected)?,
+        "nodes" => nodes(api, &selectors)?,
+        "pods" => pods(api, path.namespace, &selectors)?,
         _ => return Ok(not_found()),
     };
     if path.name.is_empty() {
@@ -76,7 +76,7 @@ fn not_found() -> Reply {
     Reply::status(404, "NotFound", "the server could not find the requested resource")
 }
 
-/// Six wait.
+/// Returns the external metric, a queue length that is always 6.
 fn queue() -> Value {
     let value = json!({"metricName": "queue", "metricLabels": {}, "timestamp": null, "value": "6"});
     let version = format!("{EXTERNAL}/{VERSION}");
@@ -91,8 +91,8 @@ fn list(kind: &str, items: &[Value]) -> Value {
     json!({"kind": format!("{kind}List"), "apiVersion": format!("{GROUP}/{VERSION}"), "metadata": {}, "items": items})
 }
 
-/// Discovery.
-fn document(path: &str) -> Option<Value> {
+/// Returns the discovery document at `path`.
+fn discovery_document(path: &str) -> Option<Value> {
     let resource = |name: &str, namespaced: bool| json!({"name": name, "singularName": "", "namespaced": namespaced, "kind": kind_of(name), "verbs": ["get", "list"]});
     let version = json!({"groupVersion": format!("{GROUP}/{VERSION}"), "version": VERSION});
     let group = json!({
@@ -112,64 +112,64 @@ fn document(path: &str) -> Option<Value> {
     }
 }
 
-fn nodes(masters: &Masters, selected: &str) -> Result<Vec<Value>> {
-    let nodes = items(masters, &format!("/api/v1/nodes?{selected}"))?;
-    let said = nodes.iter().filter_map(|node| {
-        let summary = summary(masters, node)?;
+fn nodes(api: &ApiClient, selectors: &str) -> Result<Vec<Value>> {
+    let nodes = items(api, &format!("/api/v1/nodes?{selectors}"))?;
+    let metrics = nodes.iter().filter_map(|node| {
+        let summary = summary(api, node)?;
         let mut item = item("NodeMetrics", node, &summary["node"]);
         item["usage"] = usage(&summary["node"])?;
         Some(item)
     });
-    Ok(said.collect())
+    Ok(metrics.collect())
 }
 
-fn pods(masters: &Masters, namespace: &str, selected: &str) -> Result<Vec<Value>> {
+fn pods(api: &ApiClient, namespace: &str, selectors: &str) -> Result<Vec<Value>> {
     let namespace = if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
-    let known = items(masters, &format!("/api/v1{namespace}/pods?{selected}"))?;
+    let listed = items(api, &format!("/api/v1{namespace}/pods?{selectors}"))?;
     let key = |object: &Value| (object["namespace"].to_string(), object["name"].to_string());
     let mut measured = BTreeMap::new();
-    for summary in items(masters, "/api/v1/nodes")?.iter().filter_map(|node| summary(masters, node)) {
+    for summary in items(api, "/api/v1/nodes")?.iter().filter_map(|node| summary(api, node)) {
         let pods = summary["pods"].as_array().cloned().unwrap_or_default();
         measured.extend(pods.into_iter().map(|pod| (key(&pod["podRef"]), pod)));
     }
-    let said = known.iter().filter_map(|pod| {
+    let metrics = listed.iter().filter_map(|pod| {
         let measured = measured.get(&key(&pod["metadata"]))?;
         let containers = measured["containers"].as_array()?.iter().filter_map(container).collect::<Vec<_>>();
         let mut item = item("PodMetrics", pod, measured);
         item["containers"] = json!(containers);
         (!containers.is_empty()).then_some(item)
     });
-    Ok(said.collect())
+    Ok(metrics.collect())
 }
 
-fn items(masters: &Masters, path: &str) -> Result<Vec<Value>> {
-    masters.get(path)?["items"].as_array().cloned().with_context(|| format!("{path} is a list"))
+fn items(api: &ApiClient, path: &str) -> Result<Vec<Value>> {
+    api.get(path)?["items"].as_array().cloned().with_context(|| format!("the response for {path} is not a list"))
 }
 
-/// What a node says; nothing, and a line in the log, where it does not.
-fn summary(masters: &Masters, node: &Value) -> Option<Value> {
+/// Returns the node's stats summary. On failure, logs the error and returns `None`.
+fn summary(api: &ApiClient, node: &Value) -> Option<Value> {
     let name = node["metadata"]["name"].as_str()?;
-    let said = masters.get(&format!("/api/v1/nodes/{name}/proxy/stats/summary"));
-    said.inspect_err(|error| eprintln!("a node is left out: {error:#}")).ok()
+    let response = api.get(&format!("/api/v1/nodes/{name}/proxy/stats/summary"));
+    response.inspect_err(|error| eprintln!("skipping a node: {error:#}")).ok()
 }
 
-/// What all items have.
+/// Returns the fields that NodeMetrics and PodMetrics have in common.
 fn item(kind: &str, object: &Value, measured: &Value) -> Value {
     let time = &measured["cpu"]["time"];
-    let (metadata, mut own) =
+    let (metadata, mut item_metadata) =
         (&object["metadata"], json!({"name": object["metadata"]["name"], "creationTimestamp": time}));
     for field in ["namespace", "labels"].into_iter().filter(|field| !metadata[*field].is_null()) {
-        own[field] = metadata[field].clone();
+        item_metadata[field] = metadata[field].clone();
     }
     json!({
-        "kind": kind, "apiVersion": format!("{GROUP}/{VERSION}"), "metadata": own, "timestamp": time, "window": WINDOW})
+        "kind": kind, "apiVersion": format!("{GROUP}/{VERSION}"), "metadata": item_metadata, "timestamp": time, "window": WINDOW})
 }
 
 fn container(measured: &Value) -> Option<Value> {
     Some(json!({"name": measured["name"], "usage": usage(measured)?}))
 }
 
-/// CPU and memory as quantities.
+/// Returns CPU and memory usage as quantities.
 fn usage(measured: &Value) -> Option<Value> {
     let (cpu, memory) = (measured["cpu"]["usageNanoCores"].as_u64()?, measured["memory"]["workingSetBytes"].as_u64()?);
     Some(json!({"cpu": format!("{cpu}n"), "memory": format!("{}Ki", memory / 1024)}))
@@ -180,16 +180,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_name_resources_or_documents() {
+    fn paths_resolve_to_resources_or_discovery_documents() {
         let root = format!("/apis/{GROUP}/{VERSION}");
         let path = |namespace, resource, name| Some(ResourcePath { group: GROUP, namespace, resource, name });
-        assert_eq!(path_of(&format!("{root}/nodes/n1")), path("", "nodes", "n1"));
-        assert_eq!(path_of(&format!("{root}/namespaces/a/pods")), path("a", "pods", ""));
-        let queue = path_of("/apis/external.metrics.k8s.io/v1beta1/namespaces/a/queue");
+        assert_eq!(parse_path(&format!("{root}/nodes/n1")), path("", "nodes", "n1"));
+        assert_eq!(parse_path(&format!("{root}/namespaces/a/pods")), path("a", "pods", ""));
+        let queue = parse_path("/apis/external.metrics.k8s.io/v1beta1/namespaces/a/queue");
         assert_eq!(queue, Some(ResourcePath { group: EXTERNAL, namespace: "a", resource: "queue", name: "" }));
-        assert_eq!(path_of(&root), None);
-        assert_eq!(document(&root).expect("there")["kind"], "APIResourceList");
-        assert_eq!(document("/apis").expect("there")["kind"], "APIGroupList");
-        assert_eq!(document("/openapi/v3"), None);
+        assert_eq!(parse_path(&root), None);
+        assert_eq!(discovery_document(&root).unwrap()["kind"], "APIResourceList");
+        assert_eq!(discovery_document("/apis").unwrap()["kind"], "APIGroupList");
+        assert_eq!(discovery_document("/openapi/v3"), None);
     }
 }

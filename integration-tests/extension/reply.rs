@@ -1,4 +1,4 @@
-//! Answers: JSON, but for the one word of a probe.
+//! HTTP responses. All are JSON, except the plain text reply to a probe.
 
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ impl Reply {
         Reply { code: 200, content_type: "application/json", body: value.to_string() }
     }
 
-    /// A failure in Kubernetes' form.
+    /// Returns a Kubernetes `Status` failure.
     pub(crate) fn status(code: u16, reason: &str, message: &str) -> Reply {
         let status = json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": message, "reason": reason, "code": code});

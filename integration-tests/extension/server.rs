@@ -1,5 +1,5 @@
-//! HTTPS, one request a connection: a fixed number of threads that take one connection after the other. Who comes when all are busy waits
-//! in the kernel's queue.
+//! An HTTPS server with one request per connection and a fixed number of threads. When all threads are busy,
+//! connections wait in the kernel's accept queue.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -17,20 +17,20 @@ use crate::request::Request;
 
 const PORT: u16 = 8443;
 const THREADS: usize = 16;
-/// For the caller's next bytes, and for it to take ours.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout for each socket read and write.
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 const CERTIFICATE: &str = "/tls/tls.crt";
 const KEY: &str = "/tls/tls.key";
 
-/// Callers may show certificates of this authority (PEM), and no others.
-pub(crate) fn tls(authority: &str) -> Result<Arc<ServerConfig>> {
+/// Builds the TLS configuration. A client certificate is optional, but must be signed by `client_ca` (PEM).
+pub(crate) fn tls(client_ca: &str) -> Result<Arc<ServerConfig>> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(authority.as_bytes()) {
-        roots.add(certificate.context("read the front proxy's authority")?)?;
+    for certificate in CertificateDer::pem_slice_iter(client_ca.as_bytes()) {
+        roots.add(certificate.context("read the front proxy CA")?)?;
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-    let verifier = verifier.allow_unauthenticated().build().context("whom to believe")?;
+    let verifier = verifier.allow_unauthenticated().build().context("build the client certificate verifier")?;
     let chain = CertificateDer::pem_file_iter(CERTIFICATE).with_context(|| format!("read {CERTIFICATE}"))?;
     let chain = chain.collect::<Result<Vec<_>, _>>().with_context(|| format!("read {CERTIFICATE}"))?;
     let key = PrivateKeyDer::from_pem_file(KEY).with_context(|| format!("read {KEY}"))?;
@@ -38,32 +38,34 @@ pub(crate) fn tls(authority: &str) -> Result<Arc<ServerConfig>> {
     Ok(Arc::new(config.with_client_cert_verifier(verifier).with_single_cert(chain, key)?))
 }
 
-/// Answers for as long as the process lives.
-pub(crate) fn serve(tls: &Arc<ServerConfig>, answer: &(dyn Fn(&Request) -> Reply + Sync)) -> Result<()> {
+/// Serves requests until the process exits.
+pub(crate) fn serve(tls: &Arc<ServerConfig>, handler: &(dyn Fn(&Request) -> Reply + Sync)) -> Result<()> {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).with_context(|| format!("listen on {PORT}"))?;
     eprintln!("extension: serving on {PORT}");
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
-            scope.spawn(|| listener.incoming().filter_map(Result::ok).for_each(|tcp| meet(tcp, tls, answer)));
+            scope.spawn(|| {
+                listener.incoming().filter_map(Result::ok).for_each(|tcp| handle_connection(tcp, tls, handler))
+            });
         }
     });
     Ok(())
 }
 
-fn meet(tcp: TcpStream, tls: &Arc<ServerConfig>, answer: &dyn Fn(&Request) -> Reply) {
-    if let Err(error) = converse(tcp, tls.clone(), answer) {
+fn handle_connection(tcp: TcpStream, tls: &Arc<ServerConfig>, handler: &dyn Fn(&Request) -> Reply) {
+    if let Err(error) = serve_request(tcp, tls.clone(), handler) {
         eprintln!("a connection failed: {error:#}");
     }
 }
 
-fn converse(tcp: TcpStream, tls: Arc<ServerConfig>, answer: &dyn Fn(&Request) -> Reply) -> Result<()> {
-    tcp.set_read_timeout(Some(PATIENCE)).context("set a deadline")?;
-    tcp.set_write_timeout(Some(PATIENCE)).context("set a deadline")?;
+fn serve_request(tcp: TcpStream, tls: Arc<ServerConfig>, handler: &dyn Fn(&Request) -> Reply) -> Result<()> {
+    tcp.set_read_timeout(Some(IO_TIMEOUT)).context("set the read timeout")?;
+    tcp.set_write_timeout(Some(IO_TIMEOUT)).context("set the write timeout")?;
     let mut stream = StreamOwned::new(ServerConnection::new(tls)?, tcp);
     let mut request = Request::read(&mut stream)?;
-    let shown = stream.conn.peer_certificates().and_then(<[_]>::first);
-    request.certificate = shown.map(|certificate| certificate.to_vec());
-    let Reply { code, content_type, body } = answer(&request);
+    let client_certificate = stream.conn.peer_certificates().and_then(<[_]>::first);
+    request.certificate = client_certificate.map(|certificate| certificate.to_vec());
+    let Reply { code, content_type, body } = handler(&request);
     write!(
         stream,
         "HTTP/1.1 {code} {}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
@@ -71,5 +73,5 @@ fn converse(tcp: TcpStream, tls: Arc<ServerConfig>, answer: &dyn Fn(&Request) ->
         body.len()
     )?;
     stream.conn.send_close_notify();
-    stream.flush().context("say goodbye")
+    stream.flush().context("flush the response")
 }

@@ -1,4 +1,4 @@
-// Package conformance makes a program of the Gateway API's own tests.
+// Package conformance builds the upstream Gateway API conformance tests into a binary.
 package conformance
 
 import (

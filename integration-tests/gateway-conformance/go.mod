@@ -73,5 +73,5 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// The tests' module names no release of this one.
+// The conformance module does not require a released version of this module.
 replace sigs.k8s.io/gateway-api => sigs.k8s.io/gateway-api v1.6.3

@@ -165,7 +165,7 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// The main module asks for these by a version that there is not.
+// k8s.io/kubernetes requires these modules at a version that does not exist.
 replace (
 	k8s.io/api => k8s.io/api v0.35.1
 	k8s.io/apiextensions-apiserver => k8s.io/apiextensions-apiserver v0.35.1

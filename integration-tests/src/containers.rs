@@ -1,5 +1,5 @@
-//! Containers: what the API says of them, and the processes of a pod, seen from the machine: found by the pod's uid in their cgroup,
-//! whoever manages them.
+//! Inspects containers through their API status and through their host processes. Processes are found by the pod UID in
+//! their cgroup path, regardless of what manages them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,27 +8,27 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-/// The processes of a pod that run `program`.
+/// Returns the PIDs of the pod's processes that run `program`.
 pub fn pids(pod: &Value, program: &str) -> Result<BTreeSet<i32>> {
-    let uid = pod["metadata"]["uid"].as_str().context("a pod has a uid")?;
+    let uid = pod["metadata"]["uid"].as_str().context("the pod has no UID")?;
     let entries = std::fs::read_dir("/proc").context("list /proc")?;
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    Ok(pids.filter(|pid| is_in_cgroup(*pid, uid) && runs(*pid, program)).collect())
+    Ok(pids.filter(|pid| is_in_cgroup(*pid, uid) && is_running_executable(*pid, program)).collect())
 }
 
-/// `kill -9` of one of them.
+/// Sends SIGKILL to a process.
 pub fn kill_hard(pid: i32) -> Result<()> {
     kill(Pid::from_raw(pid), Signal::SIGKILL).with_context(|| format!("kill {pid}"))
 }
 
-/// How often the pod's containers were restarted, in sum.
+/// Returns the total restart count of the pod's containers.
 pub fn restarts(pod: &Value) -> i64 {
     let statuses = pod["status"]["containerStatuses"].as_array().map(Vec::as_slice).unwrap_or_default();
     statuses.iter().filter_map(|status| status["restartCount"].as_i64()).sum()
 }
 
-/// Each container of these pods that runs: its pod and name, and then its id and since when it runs. Another container, or the same one
-/// started again, is something else.
+/// Maps `pod/container` to the container ID and start time, for each running container of these pods. The value changes
+/// if a container is replaced or restarted.
 pub fn running(pods: &[Value]) -> BTreeMap<String, String> {
     let mut running = BTreeMap::new();
     for pod in pods {
@@ -45,7 +45,7 @@ fn is_in_cgroup(pid: i32, uid: &str) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|cgroups| cgroups.contains(uid))
 }
 
-fn runs(pid: i32, program: &str) -> bool {
+fn is_running_executable(pid: i32, program: &str) -> bool {
     let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     line.split(|byte| *byte == 0).next() == Some(program.as_bytes())
 }

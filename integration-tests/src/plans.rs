@@ -1,9 +1,10 @@
-//! The plans there are. They stand side by side on one machine.
+//! The host layouts of all test clusters. They can coexist on one machine.
 
-use crate::hosts::{Families, Plan};
+pub use crate::compat::deprecated_plans_aliases::*;
+use crate::hosts::{ClusterPlan, IpFamilies};
 
-/// All of them.
-pub fn all() -> [Plan; 14] {
+/// Returns every plan.
+pub fn all() -> [ClusterPlan; 14] {
     [
         up(),
         test(),
@@ -11,83 +12,167 @@ pub fn all() -> [Plan; 14] {
         conformance(),
         upgrade(),
         dev(),
-        both(),
-        alone(),
-        plugins(),
+        dual_stack(),
+        ipv6_only(),
+        cni_plugins(),
         package(),
-        turnover(),
+        churn(),
         node(),
         network(),
         installed(),
     ]
 }
 
-/// Of `cargo xtask up`.
-pub fn up() -> Plan {
-    Plan { prefix: "xebec-up".to_owned(), subnet: [10, 89, 0], masters: 3, workers: 2, families: Families::Ipv4 }
+/// For `cargo xtask up`.
+pub fn up() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-up".to_owned(),
+        subnet: [10, 89, 0],
+        masters: 3,
+        workers: 2,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of the scenarios.
-pub fn test() -> Plan {
-    Plan { prefix: "xebec-test".to_owned(), subnet: [10, 90, 0], masters: 3, workers: 2, families: Families::Ipv4 }
+/// For the cluster scenarios.
+pub fn test() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-test".to_owned(),
+        subnet: [10, 90, 0],
+        masters: 3,
+        workers: 2,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask bench busy`.
-pub fn busy() -> Plan {
-    Plan { prefix: "xebec-busy".to_owned(), subnet: [10, 91, 0], masters: 3, workers: 2, families: Families::Ipv4 }
+/// For `cargo xtask bench busy`.
+pub fn busy() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-busy".to_owned(),
+        subnet: [10, 91, 0],
+        masters: 3,
+        workers: 2,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask conformance`.
-pub fn conformance() -> Plan {
-    Plan { prefix: "xebec-k8s".to_owned(), subnet: [10, 92, 0], masters: 3, workers: 2, families: Families::Ipv4 }
+/// For `cargo xtask conformance`.
+pub fn conformance() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-k8s".to_owned(),
+        subnet: [10, 92, 0],
+        masters: 3,
+        workers: 2,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask upgrade`.
-pub fn upgrade() -> Plan {
-    Plan { prefix: "xebec-next".to_owned(), subnet: [10, 93, 0], masters: 3, workers: 2, families: Families::Ipv4 }
+/// For `cargo xtask upgrade`.
+pub fn upgrade() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-next".to_owned(),
+        subnet: [10, 93, 0],
+        masters: 3,
+        workers: 2,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of the scenario about `xebec dev`, which is a master and a worker on one host.
-pub fn dev() -> Plan {
-    Plan { prefix: "xebec-dev".to_owned(), subnet: [10, 94, 0], masters: 0, workers: 1, families: Families::Ipv4 }
+/// For the `xebec dev` scenario, which runs a master and a worker on one host.
+pub fn dev() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-dev".to_owned(),
+        subnet: [10, 94, 0],
+        masters: 0,
+        workers: 1,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of the scenario about IPv6 beside IPv4.
-pub fn both() -> Plan {
-    Plan { prefix: "xebec-both".to_owned(), subnet: [10, 95, 0], masters: 1, workers: 2, families: Families::Both }
+/// For the dual-stack scenario.
+pub fn dual_stack() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-both".to_owned(),
+        subnet: [10, 95, 0],
+        masters: 1,
+        workers: 2,
+        families: IpFamilies::Both,
+    }
 }
 
-/// Of the scenario about IPv6 alone.
-pub fn alone() -> Plan {
-    Plan { prefix: "xebec-six".to_owned(), subnet: [10, 101, 0], masters: 2, workers: 2, families: Families::Ipv6 }
+/// For the IPv6-only scenario.
+pub fn ipv6_only() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-six".to_owned(),
+        subnet: [10, 101, 0],
+        masters: 2,
+        workers: 2,
+        families: IpFamilies::Ipv6,
+    }
 }
 
-/// Of the scenario about CNI plugins.
-pub fn plugins() -> Plan {
-    Plan { prefix: "xebec-cni".to_owned(), subnet: [10, 102, 0], masters: 1, workers: 1, families: Families::Ipv4 }
+/// For the CNI plugin scenario.
+pub fn cni_plugins() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-cni".to_owned(),
+        subnet: [10, 102, 0],
+        masters: 1,
+        workers: 1,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask package --check`, one machine after the other.
-pub fn package() -> Plan {
-    Plan { prefix: "xebec-pack".to_owned(), subnet: [10, 99, 0], masters: 0, workers: 1, families: Families::Ipv4 }
+/// For `cargo xtask package --check`, which runs one machine at a time.
+pub fn package() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-pack".to_owned(),
+        subnet: [10, 99, 0],
+        masters: 0,
+        workers: 1,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask bench node`.
-pub fn node() -> Plan {
-    Plan { prefix: "xebec-node".to_owned(), subnet: [10, 97, 0], masters: 1, workers: 1, families: Families::Ipv4 }
+/// For `cargo xtask bench node`.
+pub fn node() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-node".to_owned(),
+        subnet: [10, 97, 0],
+        masters: 1,
+        workers: 1,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask bench network`: two nodes, a host for kube-proxy, and one for servers.
-pub fn network() -> Plan {
-    Plan { prefix: "xebec-net".to_owned(), subnet: [10, 98, 0], masters: 1, workers: 4, families: Families::Ipv4 }
+/// For `cargo xtask bench network`: two nodes, a host for kube-proxy, and a host for servers.
+pub fn network() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-net".to_owned(),
+        subnet: [10, 98, 0],
+        masters: 1,
+        workers: 4,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of `cargo xtask turnover`.
-pub fn turnover() -> Plan {
-    Plan { prefix: "xebec-turn".to_owned(), subnet: [10, 96, 0], masters: 3, workers: 2, families: Families::Ipv4 }
+/// For `cargo xtask churn`.
+pub fn churn() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-turn".to_owned(),
+        subnet: [10, 96, 0],
+        masters: 3,
+        workers: 2,
+        families: IpFamilies::Ipv4,
+    }
 }
 
-/// Of the scenario about `xebec install`, whose machines systemd starts.
-pub fn installed() -> Plan {
-    Plan { prefix: "xebec-inst".to_owned(), subnet: [10, 100, 0], masters: 1, workers: 1, families: Families::Ipv4 }
+/// For the `xebec install` scenario, whose machines are started by systemd.
+pub fn installed() -> ClusterPlan {
+    ClusterPlan {
+        prefix: "xebec-inst".to_owned(),
+        subnet: [10, 100, 0],
+        masters: 1,
+        workers: 1,
+        families: IpFamilies::Ipv4,
+    }
 }

@@ -1,4 +1,4 @@
-//! The REST face, spoken directly: what kubectl would not let through (bad input, above all) can be sent too.
+//! A raw client for the REST API. It can send requests that kubectl would reject, invalid input in particular.
 
 use std::io::{BufRead, BufReader, Lines, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -14,49 +14,49 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+pub use crate::compat::deprecated_rest_aliases::*;
+
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Stream = StreamOwned<ClientConnection, TcpStream>;
 
-/// A client of one server.
-pub struct Rest {
+/// A client for one server.
+pub struct RestClient {
     address: SocketAddr,
     tls: Arc<ClientConfig>,
     token: Option<String>,
 }
 
-/// Whom a client believes, and who it is.
+/// The CA that a client trusts, and its credentials.
 pub struct Identity {
     /// The CA that signed the server's certificate, in PEM.
     pub ca: Vec<u8>,
-    /// What it shows of itself.
+    /// The credentials that the client presents.
     pub own: Credentials,
 }
 
-/// How a caller says who it is.
+/// How a client authenticates.
 pub enum Credentials {
-    /// It does not.
+    /// Anonymously.
     Nothing,
-    /// By a certificate and its key, in PEM, as a kubeconfig holds them.
+    /// With a certificate and key in PEM, as in a kubeconfig.
     Certificate(Vec<u8>, Vec<u8>),
-    /// By a bearer token.
+    /// With a bearer token.
     Token(String),
 }
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Reply {
-    /// The HTTP status.
     pub code: u16,
     /// The body, or null if it is not JSON.
     pub body: Value,
-    /// The body as text.
     pub text: String,
 }
 
-impl Rest {
-    /// A client of the server at `address`, whose certificate names that address.
-    pub fn new(address: SocketAddr, identity: &Identity) -> Result<Rest> {
+impl RestClient {
+    /// Creates a client for the server at `address`. The server's certificate must be valid for that address.
+    pub fn new(address: SocketAddr, identity: &Identity) -> Result<RestClient> {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(&identity.ca) {
             roots.add(certificate.context("read the CA")?).context("trust the CA")?;
@@ -75,46 +75,47 @@ impl Rest {
             Credentials::Token(token) => Some(token.clone()),
             Credentials::Nothing | Credentials::Certificate(..) => None,
         };
-        Ok(Rest { address, tls: Arc::new(tls), token })
+        Ok(RestClient { address, tls: Arc::new(tls), token })
     }
 
-    /// One request on a connection of its own.
+    /// Sends one request on a new connection.
     pub fn send(&self, method: &str, path: &str, content_type: &str, body: &str) -> Result<Reply> {
         self.send_with(method, path, &[("Content-Type", content_type)], body)
     }
 
-    /// The same with other headers.
+    /// Like `send`, with custom headers.
     pub fn send_with(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Result<Reply> {
-        let mut stream = self.ask(method, path, headers, body, PATIENCE)?;
+        let mut stream = self.send_request(method, path, headers, body, IO_TIMEOUT)?;
         parse(&read(&mut stream)?).with_context(|| format!("{method} {path}"))
     }
 
-    /// A GET whose answer goes on, as watches do: its lines. One that does not come within `patience` is an error.
-    pub fn follow(&self, path: &str, patience: Duration) -> Result<Lines<BufReader<Stream>>> {
-        let mut lines = BufReader::new(self.ask("GET", path, &[], "", patience)?).lines();
-        let status = lines.next().context("there was no answer")??;
+    /// Sends a streaming GET, such as a watch, and returns the response lines. A line that does not arrive within
+    /// `read_timeout` is an error.
+    pub fn follow(&self, path: &str, read_timeout: Duration) -> Result<Lines<BufReader<Stream>>> {
+        let mut lines = BufReader::new(self.send_request("GET", path, &[], "", read_timeout)?).lines();
+        let status = lines.next().context("the server sent no response")??;
         ensure!(status.split(' ').nth(1) == Some("200"), "GET {path}: {status}");
-        while !lines.next().context("the answer is cut off")??.is_empty() {}
+        while !lines.next().context("the response is truncated")??.is_empty() {}
         Ok(lines)
     }
 
-    fn ask(
+    fn send_request(
         &self,
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
         body: &str,
-        patience: Duration,
+        read_timeout: Duration,
     ) -> Result<Stream> {
-        let stream = TcpStream::connect_timeout(&self.address, PATIENCE)
+        let stream = TcpStream::connect_timeout(&self.address, IO_TIMEOUT)
             .with_context(|| format!("connect to {}", self.address))?;
-        stream.set_read_timeout(Some(patience)).context("set a deadline")?;
+        stream.set_read_timeout(Some(read_timeout)).context("set the read timeout")?;
         let name = ServerName::from(self.address.ip());
         let session = ClientConnection::new(Arc::clone(&self.tls), name).context("start TLS")?;
         let mut stream = StreamOwned::new(session, stream);
-        let own = self.token.iter().map(|token| format!("Authorization: Bearer {token}\r\n"));
+        let authorization = self.token.iter().map(|token| format!("Authorization: Bearer {token}\r\n"));
         let headers = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n"));
-        let headers: String = own.chain(headers).collect();
+        let headers: String = authorization.chain(headers).collect();
         write!(
             stream,
             "{method} {path} HTTP/1.0\r\nHost: {}\r\nAccept: application/json\r\n{headers}Content-Length: {}\r\n\r\n{body}",
@@ -125,28 +126,29 @@ impl Rest {
     }
 }
 
-/// A peer that closes without TLS's goodbye has said all the same what it said.
+/// Reads to the end of the stream. Tolerates a peer that closes without a TLS close_notify.
 fn read(stream: &mut impl Read) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     match stream.read_to_end(&mut bytes) {
-        Err(error) if error.kind() != std::io::ErrorKind::UnexpectedEof => Err(error).context("read the answer"),
+        Err(error) if error.kind() != std::io::ErrorKind::UnexpectedEof => Err(error).context("read the response"),
         _ => Ok(bytes),
     }
 }
 
 fn parse(bytes: &[u8]) -> Result<Reply> {
     let text = String::from_utf8_lossy(bytes);
-    let (head, body) = text.split_once("\r\n\r\n").context("the answer is cut off")?;
-    let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).context("the answer has no status")?;
+    let (head, body) = text.split_once("\r\n\r\n").context("the response is truncated")?;
+    let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).context("the response has no status code")?;
     Ok(Reply { code, body: serde_json::from_str(body).unwrap_or(Value::Null), text: body.to_owned() })
 }
 
-/// The identity in a kubeconfig with inline data, as masters write it.
+/// Reads the identity from a kubeconfig with inline data, as masters write it.
 pub fn identity(kubeconfig: &Path) -> Result<Identity> {
     let text = std::fs::read_to_string(kubeconfig).with_context(|| format!("read {}", kubeconfig.display()))?;
     let ca = inline(&text, "certificate-authority-data")?;
-    let own = Credentials::Certificate(inline(&text, "client-certificate-data")?, inline(&text, "client-key-data")?);
-    Ok(Identity { ca, own })
+    let credentials =
+        Credentials::Certificate(inline(&text, "client-certificate-data")?, inline(&text, "client-key-data")?);
+    Ok(Identity { ca, own: credentials })
 }
 
 fn inline(text: &str, field: &str) -> Result<Vec<u8>> {
@@ -156,7 +158,7 @@ fn inline(text: &str, field: &str) -> Result<Vec<u8>> {
         .find(|(key, _)| key.trim_matches('"') == field)
         .map(|(_, value)| value.trim().trim_matches('"'));
     let value = value.with_context(|| format!("the kubeconfig has no {field}"))?;
-    STANDARD.decode(value).with_context(|| format!("{field} is base64"))
+    STANDARD.decode(value).with_context(|| format!("{field} is not valid base64"))
 }
 
 #[cfg(test)]
@@ -164,15 +166,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_its_status_and_its_json() {
-        let reply = parse(b"HTTP/1.0 404 Not Found\r\na: b\r\n\r\n{\"reason\":\"NotFound\"}").expect("whole");
+    fn response_is_parsed_into_status_and_json() {
+        let reply = parse(b"HTTP/1.0 404 Not Found\r\na: b\r\n\r\n{\"reason\":\"NotFound\"}").unwrap();
         assert_eq!((reply.code, reply.body["reason"].as_str()), (404, Some("NotFound")));
         assert!(parse(b"HTTP/1.0 404").is_err());
     }
 
     #[test]
-    fn inline_data_is_found_wherever_it_stands() {
-        assert_eq!(inline("users:\n- user:\n    client-key-data: aGk=\n", "client-key-data").expect("there"), b"hi");
+    fn inline_data_is_found_at_any_nesting_level() {
+        assert_eq!(inline("users:\n- user:\n    client-key-data: aGk=\n", "client-key-data").unwrap(), b"hi");
         assert!(inline("users: []\n", "client-key-data").is_err());
     }
 }

@@ -1,4 +1,5 @@
-//! The sample shop: opened, waited for, visited.
+//! Helpers that deploy the sample shop, wait for it and send requests to it. Its server pods are named `till`, and its
+//! client pod is named `visitor`.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -9,105 +10,107 @@ use serde_json::Value;
 
 use crate::artifacts::workspace;
 use crate::cli::Client;
+pub use crate::compat::deprecated_shop_aliases::*;
 use crate::http;
 use crate::wait;
 
-/// Tills in the shop's manifest.
-pub const TILLS: usize = 6;
-/// The shop's door on every node.
+/// The number of server replicas in the shop's manifest.
+pub const REPLICAS: usize = 6;
+/// The node port of the shop's Service.
 pub const NODE_PORT: u16 = 30080;
-/// Where everything of the shop lives.
+/// The namespace of all the shop's objects.
 pub const NAMESPACE: &str = "shop";
 
-/// Applies the manifest.
-pub fn open(client: &Client) -> Result<String> {
+/// Applies the shop's manifest.
+pub fn deploy(client: &Client) -> Result<String> {
     let manifest = workspace().join("examples/shop/shop.yaml");
     client.run(&["apply", "-f", &manifest.display().to_string()])
 }
 
-/// The tills, ready or not.
-pub fn tills(client: &Client) -> Result<Vec<Value>> {
+/// Lists the server pods, ready or not.
+pub fn server_pods(client: &Client) -> Result<Vec<Value>> {
     client.list(&["pods", "-n", NAMESPACE, "-l", "app=till"])
 }
 
-/// Whether a pod's Ready condition is true and it is not on its way out.
+/// Whether a pod's Ready condition is true and the pod is not terminating.
 pub fn is_ready(pod: &Value) -> bool {
     let conditions = pod["status"]["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
     let ready = conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
     ready && pod["metadata"]["deletionTimestamp"].is_null()
 }
 
-/// Waits for that, and gives the pod. `named` is its name, and options such as its namespace.
-pub fn ready_pod(client: &Client, named: &[&str], within: Duration) -> Result<Value> {
-    wait::until(&format!("pod {} to be ready", named.join(" ")), within, || {
-        let pod = client.get(&[&["pod"], named].concat())?;
-        ensure!(is_ready(&pod), "it is not ready: {}", pod["status"]);
+/// Waits for a pod to be ready and returns it. `pod_args` holds its name and options such as the namespace.
+pub fn ready_pod(client: &Client, pod_args: &[&str], timeout: Duration) -> Result<Value> {
+    wait::until(&format!("pod {} to be ready", pod_args.join(" ")), timeout, || {
+        let pod = client.get(&[&["pod"], pod_args].concat())?;
+        ensure!(is_ready(&pod), "the pod is not ready: {}", pod["status"]);
         Ok(pod)
     })
 }
 
-/// How many tills are ready now.
+/// Returns the number of ready server pods.
 pub fn ready(client: &Client) -> Result<usize> {
-    Ok(tills(client)?.iter().filter(|pod| is_ready(pod)).count())
+    Ok(server_pods(client)?.iter().filter(|pod| is_ready(pod)).count())
 }
 
-/// Waits until all tills and the visitor are ready.
-pub fn wait_until_ready(client: &Client, within: Duration) -> Result<()> {
-    wait::until("the shop to be ready", within, || {
+/// Waits until all server pods and the client pod are ready.
+pub fn wait_until_ready(client: &Client, timeout: Duration) -> Result<()> {
+    wait::until("the shop to be ready", timeout, || {
         let ready = ready(client)?;
-        ensure!(ready == TILLS, "{ready} of {TILLS} tills are ready");
-        let visitor = client.get(&["pod", "visitor", "-n", NAMESPACE])?;
-        ensure!(is_ready(&visitor), "the visitor is not ready: {}", visitor["status"]);
+        ensure!(ready == REPLICAS, "{ready} of {REPLICAS} server pods are ready");
+        let client_pod = client.get(&["pod", "visitor", "-n", NAMESPACE])?;
+        ensure!(is_ready(&client_pod), "the client pod is not ready: {}", client_pod["status"]);
         Ok(())
     })
 }
 
-/// The nodes that tills run on.
+/// Returns the nodes that run server pods.
 pub fn nodes(client: &Client) -> Result<BTreeSet<String>> {
-    let tills = tills(client)?;
-    Ok(tills.iter().filter_map(|pod| pod["spec"]["nodeName"].as_str().map(str::to_owned)).collect())
+    let server_pods = server_pods(client)?;
+    Ok(server_pods.iter().filter_map(|pod| pod["spec"]["nodeName"].as_str().map(str::to_owned)).collect())
 }
 
-/// The shop's one address inside the cluster.
+/// Returns the cluster IP of the shop's Service.
 pub fn cluster_address(client: &Client) -> Result<String> {
     let service = client.get(&["service", "till", "-n", NAMESPACE])?;
-    service["spec"]["clusterIP"].as_str().map(str::to_owned).context("the service has no cluster address")
+    service["spec"]["clusterIP"].as_str().map(str::to_owned).context("the Service has no cluster IP")
 }
 
-/// Comes in through a node's door, and says who answered.
-pub fn visit_node(node: IpAddr) -> Result<String> {
+/// Sends a request to the node port of `node` and returns the response, which names the server pod.
+pub fn get_via_node_port(node: IpAddr) -> Result<String> {
     http::get(SocketAddr::new(node, NODE_PORT), "/")
 }
 
-/// The visitor pod fetches the shop's page by its cluster address.
-pub fn visit_from_pod(client: &Client) -> Result<String> {
-    visit_address_from_pod(client, &cluster_address(client)?)
+/// Fetches the shop's page from the client pod, through the cluster IP.
+pub fn get_from_pod(client: &Client) -> Result<String> {
+    get_address_from_pod(client, &cluster_address(client)?)
 }
 
-/// The visitor pod fetches the page at this address.
-pub fn visit_address_from_pod(client: &Client, address: &str) -> Result<String> {
+/// Fetches the page at `address` from the client pod.
+pub fn get_address_from_pod(client: &Client, address: &str) -> Result<String> {
     let url = format!("http://{address}/");
     client.run(&["exec", "visitor", "-n", NAMESPACE, "--", "timeout", "2", "wget", "-q", "-O", "-", &url])
 }
 
-/// The till's name in its greeting: `Ahoy from till-abc`.
-pub fn till_of(greeting: &str) -> Option<&str> {
+/// Extracts the pod name from a greeting such as `Ahoy from till-abc`.
+pub fn pod_name_in(greeting: &str) -> Option<&str> {
     greeting.trim().rsplit_once(" from ").map(|(_, name)| name)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
 
+    use super::*;
+
     #[test]
-    fn a_till_says_who_it_is() {
-        assert_eq!(till_of("Ahoy from till-1\n"), Some("till-1"));
-        assert_eq!(till_of("nonsense"), None);
+    fn greeting_names_the_pod() {
+        assert_eq!(pod_name_in("Ahoy from till-1\n"), Some("till-1"));
+        assert_eq!(pod_name_in("nonsense"), None);
     }
 
     #[test]
-    fn a_pod_that_leaves_is_not_ready() {
+    fn terminating_pod_is_not_ready() {
         let mut pod = json!({"metadata": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
         assert!(is_ready(&pod));
         pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");

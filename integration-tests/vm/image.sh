@@ -1,8 +1,9 @@
 #!/bin/bash
-# Makes the base image of `cargo xtask vm`: image.sh CODENAME MIRROR DIRECTORY
+# Builds the base image of `cargo xtask vm`: image.sh CODENAME MIRROR DIRECTORY
 #
-# DIRECTORY gets `disk.raw`, a minimal Debian, and `vmlinuz`, its kernel. What the package depends on is not installed: it waits in an apt
-# repository inside the image. At each boot the image mounts its second disk and runs `main.sh` from there.
+# DIRECTORY gets `disk.raw`, a minimal Debian, and `vmlinuz`, its kernel. The package's dependencies are not installed,
+# but are available from an apt repository inside the image. At each boot the image mounts its second disk and runs
+# `main.sh` from there.
 set -euo pipefail
 codename=$1 mirror=$2 directory=$3
 root=$directory/root

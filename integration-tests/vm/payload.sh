@@ -1,8 +1,8 @@
 #!/bin/bash
-# Makes the second disk of `cargo xtask vm`: payload.sh DIRECTORY PACKAGE REVISION BINARY IMAGE
+# Builds the second disk of `cargo xtask vm`: payload.sh DIRECTORY PACKAGE REVISION BINARY IMAGE
 #
-# `payload.raw` in DIRECTORY gets the checks, the README, the PACKAGE under test, the archive of the busybox IMAGE, and the BINARY of an
-# earlier REVISION as a package with the units and maintainer scripts of that revision.
+# `payload.raw` in DIRECTORY gets the checks, the README, the PACKAGE under test, the archive of the busybox IMAGE, and
+# the BINARY of an earlier REVISION as a package with the units and maintainer scripts of that revision.
 set -euo pipefail
 directory=$1 package=$2 revision=$3 binary=$4 image=$5
 here=$(dirname "$0")

@@ -1,9 +1,9 @@
-//! A driver of devices to try nodes with. It has one lamp on its node, which is no device at all: containers get a variable and a file that
-//! name it.
+//! An example DRA driver for testing nodes. It advertises one fake device, a lamp: containers get an environment
+//! variable and a file that contain its name.
 //!
-//! It runs in a pod that has the node's kubelet directory and `/var/run/cdi` at the same paths, and is started with the former. `NODE_NAME`
-//! says where it is; its ServiceAccount may create ResourceSlices and read ResourceClaims. Scenarios on a whole cluster have it in
-//! `integration-tests/tests/cluster/device_claimed.rs`.
+//! It runs in a pod that mounts the node's kubelet directory and `/var/run/cdi` at the same paths, and takes the
+//! kubelet directory as its argument. `NODE_NAME` is the name of its node. Its ServiceAccount must be allowed to create
+//! ResourceSlices and read ResourceClaims. A scenario in `integration-tests/tests/cluster/` uses it.
 
 use std::error::Error;
 use std::io;
@@ -25,24 +25,24 @@ use xebec_proto::plugin_registration::{InfoRequest, PluginInfo, RegistrationStat
 use xebec_proto::tls::{certificates, provider, roots};
 
 const NAME: &str = "lamps.example.com";
-/// The kind of its devices to container runtimes.
+/// The CDI kind under which container runtimes know its devices.
 const CDI_KIND: &str = "example.com/lamp";
-const CDI: &str = "/var/run/cdi";
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const CDI_DIR: &str = "/var/run/cdi";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-type Failure = Box<dyn Error + Send + Sync>;
+type BoxError = Box<dyn Error + Send + Sync>;
 
 #[tokio::main]
-async fn main() -> Result<(), Failure> {
-    let kubelet = std::env::args_os().nth(1).ok_or("the kubelet's directory is missing: device_driver DIR")?;
-    let driver = Driver { kubelet: kubelet.into(), masters: Masters::of_this_pod()? };
-    driver.masters.publish(&std::env::var("NODE_NAME")?).await?;
+async fn main() -> Result<(), BoxError> {
+    let kubelet = std::env::args_os().nth(1).ok_or("missing the kubelet directory; usage: device_driver DIR")?;
+    let driver = Driver { kubelet: kubelet.into(), api: ApiClient::in_cluster()? };
+    driver.api.publish(&std::env::var("NODE_NAME")?).await?;
     let socket = driver.socket();
-    // One that was killed leaves its own behind.
+    // A driver that was killed leaves its socket behind.
     remove(&socket)?;
-    let calls = UnixListenerStream::new(UnixListener::bind(socket)?);
+    let incoming = UnixListenerStream::new(UnixListener::bind(socket)?);
     let server = Server::builder().add_service(RegistrationServer::new(driver.clone()));
-    server.add_service(DraPluginServer::new(driver)).serve_with_incoming(calls).await?;
+    server.add_service(DraPluginServer::new(driver)).serve_with_incoming(incoming).await?;
     Ok(())
 }
 
@@ -53,89 +53,89 @@ fn remove(path: &Path) -> io::Result<()> {
     })
 }
 
-/// The masters, asked with the pod's ServiceAccount.
+/// An API server client that authenticates with the pod's ServiceAccount.
 #[derive(Clone)]
-struct Masters {
+struct ApiClient {
     client: Client,
     address: String,
 }
 
-impl Masters {
-    fn of_this_pod() -> Result<Masters, Failure> {
-        let authorities = certificates(&std::fs::read(Path::new(ACCOUNT).join("ca.crt"))?)?;
+impl ApiClient {
+    fn in_cluster() -> Result<ApiClient, BoxError> {
+        let ca_certificates = certificates(&std::fs::read(Path::new(SERVICE_ACCOUNT_DIR).join("ca.crt"))?)?;
         let tls = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-        let tls = tls.with_root_certificates(roots(&authorities)?).with_no_client_auth();
+        let tls = tls.with_root_certificates(roots(&ca_certificates)?).with_no_client_auth();
         let client = Client::builder().tls_backend_preconfigured(tls).no_proxy().build()?;
         let variable = |name: &str| std::env::var(format!("KUBERNETES_SERVICE_{name}"));
-        Ok(Masters { client, address: format!("https://{}:{}", variable("HOST")?, variable("PORT")?) })
+        Ok(ApiClient { client, address: format!("https://{}:{}", variable("HOST")?, variable("PORT")?) })
     }
 
-    async fn ask(&self, method: Method, path: &str, body: String) -> Result<(StatusCode, Value), Failure> {
-        let token = std::fs::read_to_string(Path::new(ACCOUNT).join("token"))?;
+    async fn request(&self, method: Method, path: &str, body: String) -> Result<(StatusCode, Value), BoxError> {
+        let token = std::fs::read_to_string(Path::new(SERVICE_ACCOUNT_DIR).join("token"))?;
         let url = format!("{}/apis/resource.k8s.io/v1/{path}", self.address);
-        let asked = self.client.request(method, url).bearer_auth(token.trim());
-        let answer = asked.header("content-type", "application/json").body(body).send().await?;
-        Ok((answer.status(), serde_json::from_slice(&answer.bytes().await?)?))
+        let builder = self.client.request(method, url).bearer_auth(token.trim());
+        let response = builder.header("content-type", "application/json").body(body).send().await?;
+        Ok((response.status(), serde_json::from_slice(&response.bytes().await?)?))
     }
 
-    /// Says which devices the node has. A driver that was restarted has said it before.
-    async fn publish(&self, node: &str) -> Result<(), Failure> {
+    /// Publishes the node's devices in a ResourceSlice. The slice already exists if the driver was restarted.
+    async fn publish(&self, node: &str) -> Result<(), BoxError> {
         let pool = json!({"name": node, "generation": 1, "resourceSliceCount": 1});
         let spec = json!({"driver": NAME, "nodeName": node, "pool": pool, "devices": [{"name": "lamp-0"}]});
         let slice = json!({"apiVersion": "resource.k8s.io/v1", "kind": "ResourceSlice",
             "metadata": {"name": format!("{node}-{NAME}")}, "spec": spec});
-        match self.ask(Method::POST, "resourceslices", slice.to_string()).await? {
+        match self.request(Method::POST, "resourceslices", slice.to_string()).await? {
             (StatusCode::CREATED | StatusCode::CONFLICT, _) => Ok(()),
-            (code, why) => Err(format!("the ResourceSlice is not taken: {code} {why}").into()),
+            (code, body) => Err(format!("failed to create the ResourceSlice: {code} {body}").into()),
         }
     }
 
-    /// The lamp that a claim has got.
-    async fn lamp(&self, claim: &Claim) -> Result<String, Failure> {
+    /// Returns the name of the device that is allocated to a claim.
+    async fn lamp(&self, claim: &Claim) -> Result<String, BoxError> {
         let path = format!("namespaces/{}/resourceclaims/{}", claim.namespace, claim.name);
-        let (_, found) = self.ask(Method::GET, &path, String::new()).await?;
-        let results = found.pointer("/status/allocation/devices/results").and_then(Value::as_array);
-        let own = results.into_iter().flatten().find(|result| result["driver"] == NAME);
-        let lamp = own.and_then(|result| result["device"].as_str()).map(str::to_owned);
-        lamp.ok_or_else(|| format!("no lamp in {found}").into())
+        let (_, resource_claim) = self.request(Method::GET, &path, String::new()).await?;
+        let results = resource_claim.pointer("/status/allocation/devices/results").and_then(Value::as_array);
+        let allocation = results.into_iter().flatten().find(|result| result["driver"] == NAME);
+        let lamp = allocation.and_then(|result| result["device"].as_str()).map(str::to_owned);
+        lamp.ok_or_else(|| format!("no lamp is allocated in {resource_claim}").into())
     }
 }
 
 #[derive(Clone)]
 struct Driver {
     kubelet: PathBuf,
-    masters: Masters,
+    api: ApiClient,
 }
 
 impl Driver {
-    /// By which it announces itself, and where it is asked for devices.
+    /// The socket for both plugin registration and DRA calls.
     fn socket(&self) -> PathBuf {
         self.kubelet.join("plugins_registry").join(format!("{NAME}.sock"))
     }
 
-    /// The file that containers see.
+    /// The file that is mounted into containers.
     fn label(&self, claim: &Claim) -> PathBuf {
         self.kubelet.join("plugins").join(format!("{NAME}-{}", claim.uid))
     }
 
-    /// Writes down how containers get at the claim's lamp.
-    async fn prepare(&self, claim: &Claim) -> Result<Device, Failure> {
-        let lamp = self.masters.lamp(claim).await?;
+    /// Writes the CDI spec that gives containers access to the claim's device.
+    async fn prepare(&self, claim: &Claim) -> Result<Device, BoxError> {
+        let lamp = self.api.lamp(claim).await?;
         let label = self.label(claim);
         std::fs::write(&label, &lamp)?;
         let mount = json!({"hostPath": label, "containerPath": "/etc/lamp", "options": ["ro", "bind"]});
         let edits = json!({"env": [format!("LAMP={lamp}")], "mounts": [mount]});
         let device = json!({"name": claim.uid, "containerEdits": edits});
         let specification = json!({"cdiVersion": "0.6.0", "kind": CDI_KIND, "devices": [device]});
-        std::fs::write(file(claim), specification.to_string())?;
+        std::fs::write(cdi_spec_path(claim), specification.to_string())?;
         let cdi_names = vec![format!("{CDI_KIND}={}", claim.uid)];
         Ok(Device { name: lamp, cdi_names, ..Device::default() })
     }
 }
 
-/// The specification of the Container Device Interface for a claim.
-fn file(claim: &Claim) -> PathBuf {
-    Path::new(CDI).join(format!("{NAME}-{}.json", claim.uid))
+/// The path of a claim's Container Device Interface (CDI) spec.
+fn cdi_spec_path(claim: &Claim) -> PathBuf {
+    Path::new(CDI_DIR).join(format!("{NAME}-{}.json", claim.uid))
 }
 
 #[tonic::async_trait]
@@ -163,27 +163,27 @@ impl DraPlugin for Driver {
         &self,
         request: Request<PrepareRequest>,
     ) -> Result<Response<PrepareResponse>, Status> {
-        let mut answer = PrepareResponse::default();
+        let mut response = PrepareResponse::default();
         for claim in request.into_inner().claims {
             let prepared = match self.prepare(&claim).await {
                 Ok(device) => Prepared { devices: vec![device], error: String::new() },
                 Err(error) => Prepared { devices: Vec::new(), error: error.to_string() },
             };
-            answer.claims.insert(claim.uid, prepared);
+            response.claims.insert(claim.uid, prepared);
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn node_unprepare_resources(
         &self,
         request: Request<UnprepareRequest>,
     ) -> Result<Response<UnprepareResponse>, Status> {
-        let mut answer = UnprepareResponse::default();
+        let mut response = UnprepareResponse::default();
         for claim in request.into_inner().claims {
-            remove(&file(&claim))?;
+            remove(&cdi_spec_path(&claim))?;
             remove(&self.label(&claim))?;
-            answer.claims.insert(claim.uid, Unprepared::default());
+            response.claims.insert(claim.uid, Unprepared::default());
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 }

@@ -1,7 +1,9 @@
-//! A storage driver to try nodes with. Its volumes are directories, which it mounts where a node asks for them.
+//! An example CSI driver for testing nodes. Its volumes are directories, which it bind-mounts at the requested target
+//! path.
 //!
-//! It runs in a privileged pod that has the node's kubelet directory at the same path, with `mountPropagation: Bidirectional`, and is started
-//! with that path. Scenarios on a whole cluster have it in `integration-tests/tests/cluster/driver_mounts.rs`.
+//! It runs in a privileged pod that mounts the node's kubelet directory at the same path with
+//! `mountPropagation: Bidirectional`, and takes that path as its argument. A scenario in
+//! `integration-tests/tests/cluster/` uses it.
 
 use std::error::Error;
 use std::io;
@@ -31,28 +33,28 @@ struct Driver {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let kubelet = std::env::args_os().nth(1).ok_or("the kubelet's directory is missing: storage_driver DIR")?;
+    let kubelet = std::env::args_os().nth(1).ok_or("missing the kubelet directory; usage: storage_driver DIR")?;
     let driver = Driver { kubelet: kubelet.into() };
     let socket = driver.socket();
-    // One that was killed leaves its own behind.
+    // A driver that was killed leaves its socket behind.
     std::fs::remove_file(&socket).or_else(|error| match error.kind() {
         io::ErrorKind::NotFound => Ok(()),
         _ => Err(error),
     })?;
-    let calls = UnixListenerStream::new(UnixListener::bind(socket)?);
+    let incoming = UnixListenerStream::new(UnixListener::bind(socket)?);
     let server = Server::builder().add_service(RegistrationServer::new(driver.clone()));
-    server.add_service(NodeServer::new(driver)).serve_with_incoming(calls).await?;
+    server.add_service(NodeServer::new(driver)).serve_with_incoming(incoming).await?;
     Ok(())
 }
 
 impl Driver {
-    /// By which it announces itself, and where it is asked for volumes.
+    /// The socket for both plugin registration and CSI calls.
     fn socket(&self) -> PathBuf {
         self.kubelet.join("plugins_registry").join(format!("{NAME}.sock"))
     }
 
-    /// What is in a volume.
-    fn disk(&self, volume: &str) -> PathBuf {
+    /// The directory that holds a volume's data.
+    fn volume_dir(&self, volume: &str) -> PathBuf {
         self.kubelet.join("plugins").join(NAME).join(volume)
     }
 }
@@ -76,8 +78,8 @@ impl Registration for Driver {
     }
 }
 
-fn cannot<T>(what: &str) -> Result<Response<T>, Status> {
-    Err(Status::unimplemented(format!("this driver does not {what}")))
+fn unsupported<T>(operation: &str) -> Result<Response<T>, Status> {
+    Err(Status::unimplemented(format!("this driver does not {operation}")))
 }
 
 #[tonic::async_trait]
@@ -97,11 +99,11 @@ impl Node for Driver {
         &self,
         request: Request<NodePublishVolumeRequest>,
     ) -> Result<Response<NodePublishVolumeResponse>, Status> {
-        let asked = request.into_inner();
-        let (disk, target) = (self.disk(&asked.volume_id), Path::new(&asked.target_path));
-        std::fs::create_dir_all(&disk)?;
+        let publish = request.into_inner();
+        let (volume_dir, target) = (self.volume_dir(&publish.volume_id), Path::new(&publish.target_path));
+        std::fs::create_dir_all(&volume_dir)?;
         std::fs::create_dir_all(target)?;
-        mount(Some(&disk), target, None::<&str>, MsFlags::MS_BIND, None::<&str>).map_err(io::Error::from)?;
+        mount(Some(&volume_dir), target, None::<&str>, MsFlags::MS_BIND, None::<&str>).map_err(io::Error::from)?;
         Ok(Response::new(NodePublishVolumeResponse {}))
     }
 
@@ -119,27 +121,27 @@ impl Node for Driver {
         &self,
         _: Request<NodeStageVolumeRequest>,
     ) -> Result<Response<NodeStageVolumeResponse>, Status> {
-        cannot("stage volumes")
+        unsupported("stage volumes")
     }
 
     async fn node_unstage_volume(
         &self,
         _: Request<NodeUnstageVolumeRequest>,
     ) -> Result<Response<NodeUnstageVolumeResponse>, Status> {
-        cannot("stage volumes")
+        unsupported("stage volumes")
     }
 
     async fn node_get_volume_stats(
         &self,
         _: Request<NodeGetVolumeStatsRequest>,
     ) -> Result<Response<NodeGetVolumeStatsResponse>, Status> {
-        cannot("measure volumes")
+        unsupported("measure volumes")
     }
 
     async fn node_expand_volume(
         &self,
         _: Request<NodeExpandVolumeRequest>,
     ) -> Result<Response<NodeExpandVolumeResponse>, Status> {
-        cannot("expand volumes")
+        unsupported("expand volumes")
     }
 }

@@ -1,109 +1,113 @@
-//! How an agent is configured.
+//! Agent configuration.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use xebec_api::family::Family;
-use xebec_node_plan::addresses::Addresses;
-use xebec_node_plan::cpus::{CpuOptions, CpuSet};
-use xebec_node_plan::eviction::rules::Rules;
-use xebec_node_plan::numa::{Policy, ReservedMemory, Scope};
-use xebec_node_plan::reclaim::ImageRules;
-use xebec_node_plan::reserved::Reserved;
-use xebec_node_plan::restart;
-use xebec_node_plan::shutdown::ShutdownPeriods;
+use xebec_model::networking::family::Family;
+use xebec_model::pod::PodValidator;
+use xebec_node_network::cni::CniConfig;
+use xebec_node_plan::images::gc::ImageGcPolicy;
+use xebec_node_plan::network::addresses::Addresses;
+use xebec_node_plan::node::shutdown::ShutdownPeriods;
+use xebec_node_plan::pod_spec::restart;
+use xebec_node_plan::resources::cpus::{CpuOptions, CpuSet};
+use xebec_node_plan::resources::eviction::policy::EvictionPolicy;
+use xebec_node_plan::resources::numa::{ReservedMemory, TopologyPolicy, TopologyScope};
+use xebec_node_plan::resources::reserved::ReservedResources;
 
-use crate::cni::CniConfig;
 use crate::images::registry::RegistryFiles;
 use crate::logs::Rotation;
 
-/// Everything an agent is told; the rest it finds out.
+/// The agent's settings. Everything else is detected at runtime.
 #[derive(Clone, Debug)]
 pub struct AgentConfig {
     /// The node's name: a DNS label, and the name in its certificate.
     pub node_name: String,
-    /// Where everything of this node is kept.
+    /// The directory for all of this node's state.
     pub data_dir: PathBuf,
-    /// `host:port` or `https://host:port` of masters; one is enough, the others are learnt.
+    /// Masters, as `host:port` or `https://host:port`. One is enough; the others are discovered.
     pub servers: Vec<String>,
-    /// Needed to join; not after that.
+    /// The join token. Not needed after the node has joined.
     pub token: Option<String>,
-    /// The node's address, by which other nodes reach it.
+    /// The address at which other nodes reach this node.
     pub node_address: IpAddr,
-    /// Its address of IPv6 beside that, if it has one.
+    /// The node's additional IPv6 address, if any.
     pub node_address_v6: Option<Ipv6Addr>,
-    /// Those by which the world outside reaches it, if they are others.
+    /// The node's external addresses, if they differ.
     pub external_addresses: Vec<IpAddr>,
-    /// A containerd that somebody else runs; absent: the agent runs its own under `data_dir`.
+    /// Socket of an external containerd. If `None`, the agent runs its own under `data_dir`.
     pub containerd_address: Option<PathBuf>,
-    /// The containerd to run.
+    /// The containerd binary that the agent runs.
     pub containerd_binary: PathBuf,
-    /// The plugins that connect pods; absent: the agent does it.
+    /// CNI plugin configuration. If `None`, the agent connects pods itself.
     pub cni: Option<CniConfig>,
     /// The OCI runtime: `runc` or `crun`, or a path.
     pub runtime: PathBuf,
-    /// The cgroup under which pods get theirs, such as `xebec`. Nodes that share a machine need different ones.
+    /// The parent cgroup of all pods, such as `xebec`. Nodes that share a machine need different ones.
     pub root_cgroup: String,
-    /// Whether logs show in `/var/log` too, where collectors look for them. Of the nodes that share a machine, one may.
+    /// Whether container logs also appear in `/var/log`, where log collectors expect them. Only one node per machine
+    /// may enable this.
     pub show_logs: bool,
-    /// How long logs of containers become.
+    /// Rotation limits for container logs.
     pub log_rotation: Rotation,
-    /// Where storage drivers and device plugins find a kubelet's directories; absent: `kubelet` in the data directory. Their manifests name
-    /// `/var/lib/kubelet`. Nodes that share a machine need different ones.
+    /// The kubelet directory for CSI drivers and device plugins, whose manifests use `/var/lib/kubelet`. Defaults to
+    /// `kubelet` in the data directory. Nodes that share a machine need different ones.
     pub kubelet_dir: Option<PathBuf>,
-    /// Where collectors find what they ask a kubelet for; zero: nowhere.
+    /// Port of the kubelet API that metrics collectors scrape; zero disables it.
     pub kubelet_port: u16,
     /// Labels of the Node object.
     pub labels: BTreeMap<String, String>,
     /// Taints of the Node object, as `key=value:Effect`.
     pub taints: Vec<String>,
-    /// No more pods than this run here.
+    /// Maximum number of pods on this node.
     pub max_pods: u32,
-    /// No pod has more processes and threads than this; absent: none has a limit of its own.
+    /// Maximum processes and threads per pod; `None` means no per-pod limit.
     pub pod_max_pids: Option<u64>,
-    /// Whether containers that ask for whole CPUs get some for themselves: the CPU manager's static policy.
+    /// Whether containers that request whole CPUs get exclusive CPUs (the CPU manager's static policy).
     pub whole_cpus: bool,
-    /// What there is to heed then.
+    /// Options of the static CPU policy.
     pub cpu_options: CpuOptions,
-    /// CPUs that are not given to single containers, and not promised to pods.
+    /// CPUs that are neither assigned exclusively to containers nor allocatable to pods.
     pub reserved_cpus: CpuSet,
-    /// Whether pods have what they have for themselves on the same NUMA nodes: the topology manager's policy.
-    pub topology_policy: Policy,
-    /// Whether that is for each container, or for all of a pod together.
-    pub topology_scope: Scope,
-    /// Memory of NUMA nodes that is not given to containers under the memory manager's static policy; absent: that is off.
+    /// The topology manager policy: whether a pod's exclusive resources are aligned on the same NUMA nodes.
+    pub topology_policy: TopologyPolicy,
+    /// Whether alignment applies per container or per pod.
+    pub topology_scope: TopologyScope,
+    /// Memory reserved on each NUMA node under the memory manager's static policy; `None` disables the policy.
     pub numa_memory: Option<ReservedMemory>,
-    /// No container that ended waits longer until it is started again.
+    /// Maximum restart back-off of a container.
     pub longest_back_off: Duration,
-    /// What is not promised to pods.
-    pub reserved: Reserved,
-    /// Whether containers may swap, each as much as a kubelet's `LimitedSwap` lets it.
+    /// Resources that are not allocatable to pods.
+    pub reserved: ReservedResources,
+    /// Whether containers may swap, as with the kubelet's `LimitedSwap`.
     pub limited_swap: bool,
-    /// Kernel parameters that pods may set beside those that harm nobody, such as `kernel.msg*`.
+    /// Unsafe sysctls that pods may set in addition to the safe ones, such as `kernel.msg*`.
     pub allowed_unsafe_sysctls: Vec<String>,
-    /// How much has to be left on the node; pods go when there is less.
-    pub eviction: Rules,
-    /// When images go that no pod wants.
-    pub image_rules: ImageRules,
-    /// How long a shutdown of the machine waits for pods to end.
+    /// Eviction thresholds.
+    pub eviction: EvictionPolicy,
+    /// Garbage collection policy for unused images.
+    pub image_rules: ImageGcPolicy,
+    /// How long a machine shutdown waits for pods to terminate.
     pub shutdown_periods: ShutdownPeriods,
-    /// A directory of Pods that this node runs whether or not there are masters, or one file of them.
+    /// A directory or single file of static pod manifests, which run even without masters.
     pub pod_manifest_path: Option<PathBuf>,
-    /// The name server for pods; absent: that of the cluster, which this agent is for the node.
+    /// Defaults and validates static pods. Without it, every manifest is rejected.
+    pub pod_validator: Option<&'static dyn PodValidator>,
+    /// The DNS server for pods. Defaults to the cluster DNS, which this agent serves on its node.
     pub cluster_dns: Option<IpAddr>,
-    /// The domain of services' names.
+    /// The DNS domain of Services.
     pub cluster_domain: String,
-    /// The `resolv.conf` that names the resolvers for everything else; absent: the system's.
+    /// The `resolv.conf` with the upstream resolvers. Defaults to the system's.
     pub resolv_conf: Option<PathBuf>,
-    /// Where the node is told about registries.
+    /// The files that configure registries.
     pub registries: RegistryFiles,
-    /// No more images than this are fetched at a time.
+    /// Maximum number of concurrent image pulls.
     pub max_parallel_image_pulls: usize,
-    /// Whether it takes images from other nodes, and gives them what it has.
+    /// Whether the node pulls images from other nodes and serves its own to them.
     pub share_images: bool,
-    /// The program that the image `xebec.local/xebec` is made of: the agent's own.
+    /// The executable from which the image `xebec.local/xebec` is built: the agent's own.
     pub program: PathBuf,
 }
 
@@ -125,7 +129,7 @@ impl Default for AgentConfig {
             show_logs: false,
             log_rotation: Rotation::default(),
             kubelet_dir: None,
-            kubelet_port: xebec_api::reserved_ports::KUBELET,
+            kubelet_port: xebec_model::networking::reserved_ports::KUBELET,
             labels: BTreeMap::new(),
             taints: Vec::new(),
             max_pods: 250,
@@ -133,17 +137,18 @@ impl Default for AgentConfig {
             whole_cpus: false,
             cpu_options: CpuOptions::default(),
             reserved_cpus: CpuSet::default(),
-            topology_policy: Policy::default(),
-            topology_scope: Scope::default(),
+            topology_policy: TopologyPolicy::default(),
+            topology_scope: TopologyScope::default(),
             numa_memory: None,
-            longest_back_off: restart::LONGEST,
-            reserved: Reserved::default(),
+            longest_back_off: restart::MAX_BACK_OFF,
+            reserved: ReservedResources::default(),
             limited_swap: false,
             allowed_unsafe_sysctls: Vec::new(),
-            eviction: Rules::default(),
-            image_rules: ImageRules::default(),
+            eviction: EvictionPolicy::default(),
+            image_rules: ImageGcPolicy::default(),
             shutdown_periods: ShutdownPeriods::default(),
             pod_manifest_path: None,
+            pod_validator: None,
             cluster_dns: None,
             cluster_domain: "cluster.local".to_owned(),
             resolv_conf: None,
@@ -161,9 +166,10 @@ impl AgentConfig {
         Addresses { first: self.node_address, v6: self.node_address_v6 }
     }
 
-    /// The same for a cluster whose nodes are known by addresses of this family; `None` if the node has none.
-    pub fn known_by(self, family: Family) -> Option<AgentConfig> {
-        let node_address = self.addresses().of(family)?;
+    /// Adapts the configuration to a cluster whose primary IP family is `family`. Returns `None` if the node has no
+    /// such address.
+    pub fn with_primary_family(self, family: Family) -> Option<AgentConfig> {
+        let node_address = self.addresses().of_family(family)?;
         Some(AgentConfig {
             node_address,
             node_address_v6: self.node_address_v6.filter(|_| family == Family::V4),
@@ -171,72 +177,9 @@ impl AgentConfig {
         })
     }
 
-    /// Where storage drivers and device plugins find a kubelet's directories.
+    /// Returns the kubelet directory for CSI drivers and device plugins.
     pub fn kubelet_dir(&self) -> PathBuf {
         self.kubelet_dir.clone().unwrap_or_else(|| self.data_dir.join("kubelet"))
-    }
-}
-
-/// Where things lie under the data directory.
-#[derive(Clone, Debug)]
-pub struct Layout {
-    root: PathBuf,
-}
-
-impl Layout {
-    /// The layout under `data_dir`.
-    pub fn new(data_dir: &Path) -> Layout {
-        Layout { root: data_dir.to_owned() }
-    }
-
-    /// Image archives that are imported when they appear.
-    pub fn images(&self) -> PathBuf {
-        self.root.join("images")
-    }
-
-    /// Our own containerd: configuration, root, state, socket, log.
-    pub fn containerd(&self) -> PathBuf {
-        self.root.join("containerd")
-    }
-
-    /// One directory a pod.
-    pub fn pods(&self) -> PathBuf {
-        self.root.join("pods")
-    }
-
-    /// Everything kept of one pod but its logs.
-    pub fn pod(&self, uid: &str) -> PathBuf {
-        self.pods().join(uid)
-    }
-
-    /// Directories that are kept for claims, one a volume. They are people's data.
-    pub fn kept(&self) -> PathBuf {
-        self.root.join("storage")
-    }
-
-    /// Where volumes on NFS servers are mounted, one directory a pod.
-    pub fn nfs(&self) -> PathBuf {
-        self.root.join("nfs")
-    }
-
-    /// Logs of containers, one directory a pod.
-    pub fn logs(&self) -> PathBuf {
-        self.root.join("logs")
-    }
-
-    /// FIFOs of commands run in containers.
-    pub fn exec(&self) -> PathBuf {
-        self.root.join("exec")
-    }
-
-    /// Seccomp profiles of the node's own, which containers name as `Localhost`.
-    pub fn seccomp(&self) -> PathBuf {
-        self.root.join("seccomp")
-    }
-
-    /// Where the OCI runtime keeps its state. Short and on the root of the data directory, for sockets live below it.
-    pub fn runtime_root(&self) -> PathBuf {
-        self.root.join("runtime")
     }
 }
 
@@ -245,14 +188,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cluster_says_which_of_a_nodes_addresses_comes_first() {
+    fn cluster_family_selects_primary_node_address() {
         let both = AgentConfig { node_address_v6: Some(Ipv6Addr::LOCALHOST), ..AgentConfig::default() };
-        let known = |config: &AgentConfig, family| {
-            let addresses = config.clone().known_by(family)?.addresses().all().map(|address| address.to_string());
+        let addresses_for = |config: &AgentConfig, family| {
+            let addresses =
+                config.clone().with_primary_family(family)?.addresses().all().map(|address| address.to_string());
             Some(addresses.collect::<Vec<_>>().join(" "))
         };
-        assert_eq!(known(&both, Family::V4).as_deref(), Some("127.0.0.1 ::1"));
-        assert_eq!(known(&both, Family::V6).as_deref(), Some("::1"));
-        assert_eq!(known(&AgentConfig::default(), Family::V6), None);
+        assert_eq!(addresses_for(&both, Family::V4).as_deref(), Some("127.0.0.1 ::1"));
+        assert_eq!(addresses_for(&both, Family::V6).as_deref(), Some("::1"));
+        assert_eq!(addresses_for(&AgentConfig::default(), Family::V6), None);
     }
 }

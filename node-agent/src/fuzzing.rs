@@ -1,17 +1,3 @@
-//! Entry points for the targets in `fuzz/` to the private decoders of this crate. Not a stable interface.
-//!
-//! Each function panics if its input violates a property of the decoder.
+//! Exposes the private decoders of the node's network to the targets in `fuzz/`. Not a stable interface.
 
-use std::time::{Duration, Instant};
-
-use crate::dns::cache::Cache;
-pub use crate::network::conntrack::fuzzing::conntrack_dump;
-
-/// The reply of an upstream DNS server: if it is cached, it is served with its original length and the new request's ID.
-pub fn dns_reply(reply: &[u8]) {
-    let (mut cache, now) = (Cache::default(), Instant::now());
-    cache.put(b"idquestion", reply, now);
-    if let Some(cached) = cache.get(b"IDquestion", now + Duration::from_secs(1)) {
-        assert_eq!((&cached[..2], cached.len()), (&b"ID"[..], reply.len()));
-    }
-}
+pub use xebec_node_network::fuzzing::{conntrack_dump, dns_reply};

@@ -1,93 +1,89 @@
-//! What every pod's task shares: the runtime, the network, where things lie, and the way to the masters.
+//! Creates the node's subsystems and holds them together. Only `agent`, the pod workers and their `steps` get the whole
+//! `Node`; every other subsystem gets only the fields that it needs.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use tokio::sync::{Semaphore, watch};
-use xebec_node_plan::addresses::Addresses;
-use xebec_node_plan::eviction::thresholds::Room;
-use xebec_node_plan::hosts::ClusterDns;
-use xebec_node_plan::huge_pages::PageSize;
-use xebec_node_plan::moment::Moment;
-use xebec_node_plan::numa::{NumaPlacements, PlacementError};
-use xebec_node_plan::pod::action::Desired;
-use xebec_node_plan::promises::Promises;
-use xebec_node_plan::resources::NodeSize;
-use xebec_node_plan::swap::Swap;
-use xebec_node_plan::unserved::Modules;
+use xebec_node_client::{Objects, TokenIssuer, Uplink};
+use xebec_node_host::layout::Layout;
+use xebec_node_host::saved::SaveError;
+use xebec_node_network::PodNetwork;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::network::addresses::Addresses;
+use xebec_node_plan::node::unsupported::KernelFeatures;
+use xebec_node_plan::resources::NodeResources;
+use xebec_node_plan::resources::allocation::NodeAllocations;
+use xebec_node_plan::resources::eviction::thresholds::Observation;
+use xebec_node_plan::resources::huge_pages::PageSize;
+use xebec_node_plan::resources::numa::{NumaPlacements, PlacementError};
+use xebec_node_plan::resources::swap::Swap;
+use xebec_node_plan::sandbox::hosts::ClusterDns;
 
-use crate::cgroups::{Cgroups, PodLimits};
-use crate::config::{AgentConfig, Layout};
+pub use crate::compat::deprecated_node_aliases::*;
+use crate::config::AgentConfig;
 use crate::containerd::{Runtime, has_apparmor};
-use crate::cpus::Cpus;
-use crate::csi::Csi;
-use crate::device_claims::DeviceClaims;
-use crate::devices::Devices;
-use crate::facts;
-use crate::images::OwnImage;
-use crate::images::registry::{Patience, Pulls};
-use crate::link::{Objects, TokenIssuer, Uplink};
+use crate::images::BuiltinImage;
+use crate::images::registry::{PullRetryPolicy, Pulls};
 use crate::logs::{LogStore, VAR_LOG};
-use crate::network::PodNetwork;
-use crate::numa::Numa;
-use crate::saved::SaveError;
+use crate::node_info;
+use crate::resources::cgroups::{Cgroups, PodLimits};
+use crate::resources::cpus::CpuManager;
+use crate::resources::device_claims::DeviceClaims;
+use crate::resources::devices::Devices;
+use crate::resources::numa::Numa;
+use crate::volumes::csi::Csi;
 
-/// Containers that start at the same time. On two cores, more than four lower the number started per second and make every
-/// start, and the network of running pods, slower.
-const STARTS: usize = 4;
+/// Maximum number of concurrent container starts. On two cores, more than four lower the start rate, and slow down
+/// every start and the network of running pods.
+const MAX_CONCURRENT_STARTS: usize = 4;
 
 /// The node that pods run on.
 pub struct Node {
-    /// As it was configured.
     pub config: AgentConfig,
-    /// Where things lie.
+    /// The paths under the data directory.
     pub layout: Layout,
-    /// Runs containers.
     pub runtime: Arc<dyn Runtime>,
-    /// Gives addresses.
+    /// Attaches pods to the network.
     pub network: Arc<dyn PodNetwork>,
-    /// Tells the masters.
+    /// Reports pod status and events to the control plane.
     pub uplink: Uplink,
-    /// Fetches images.
     pub images: Pulls,
-    /// Gives pods their tokens.
+    /// Issues ServiceAccount tokens for pods.
     pub tokens: Arc<dyn TokenIssuer>,
-    /// By which pods' certificates are asked for.
+    /// The API client, used to request pod certificates.
     pub objects: Arc<dyn Objects>,
-    /// Asks storage drivers for volumes.
+    /// Mounts volumes through CSI drivers.
     pub csi: Arc<Csi>,
-    /// Keeps logs.
     pub logs: LogStore,
     /// Measures and removes cgroups.
     pub cgroups: Cgroups,
-    /// Gives containers processors of their own.
-    pub cpus: Cpus,
-    /// Brings these and devices together, with memory.
+    /// The CPU manager, which assigns exclusive CPUs to containers.
+    pub cpus: CpuManager,
+    /// Aligns CPUs, devices and memory on NUMA nodes (the topology manager).
     pub numa: Numa,
-    /// What pods may swap; absent: nothing.
+    /// The swap available to pods; `None` if they may not swap.
     pub swap: Option<Swap>,
-    /// The sizes of huge pages whose use can be limited.
+    /// The huge page sizes whose usage can be limited.
     pub page_sizes: Vec<PageSize>,
-    /// Gives containers devices that plugins manage.
+    /// The device manager, which assigns devices from device plugins to containers.
     pub devices: Arc<Devices>,
-    /// Gives pods the devices that they claim.
+    /// Prepares the devices of pods' ResourceClaims.
     pub device_claims: Arc<DeviceClaims>,
-    /// Bounds the containers that start at the same time.
+    /// Limits concurrent container starts.
     pub starts: Semaphore,
-    /// What the node has.
-    pub size: NodeSize,
-    /// What pods may request of it.
-    pub allocatable: NodeSize,
-    /// Whether the machine shuts down: pods that come now are refused.
+    /// The node's capacity.
+    pub size: NodeResources,
+    /// The part of the capacity that pods may request.
+    pub allocatable: NodeResources,
+    /// Whether the machine is shutting down; new pods are then rejected.
     pub shutting_down: watch::Sender<bool>,
-    /// What of it pods were promised. Who waits for room hears when there is more.
-    pub promises: watch::Sender<Promises>,
+    /// The resources allocated to pods. Pods that wait for resources are notified when some are freed.
+    pub promises: watch::Sender<NodeAllocations>,
 }
 
 impl Node {
-    /// Puts together what pods share.
     pub(crate) fn new(
         config: AgentConfig,
         runtime: Arc<dyn Runtime>,
@@ -97,31 +93,37 @@ impl Node {
         csi: Arc<Csi>,
     ) -> Result<Node, SaveError> {
         let layout = Layout::new(&config.data_dir);
-        let size = facts::node_size(&config.data_dir);
-        let (usable, allocatable) = (facts::usable(&config, size), facts::allocatable(&config, size));
-        let (parallel, files) = (config.max_parallel_image_pulls, config.registries.clone());
-        let own = OwnImage::of(&config.program);
-        let most = PodLimits {
+        let size = crate::linux::system::node_size(&config.data_dir);
+        let (unreserved, allocatable) = (node_info::usable(&config, size), node_info::allocatable(&config, size));
+        let (max_parallel_pulls, registry_config_files) = (config.max_parallel_image_pulls, config.registries.clone());
+        let builtin_image = BuiltinImage::new(&config.program);
+        let limits = PodLimits {
             processes_of_pod: config.pod_max_pids,
-            processes: facts::process_room().map(leave_some),
-            memory: u64::try_from(usable.memory_bytes).ok().filter(|bytes| *bytes > 0),
+            processes: crate::linux::system::pid_capacity().map(pod_pid_limit),
+            memory: u64::try_from(unreserved.memory_bytes).ok().filter(|bytes| *bytes > 0),
         };
-        let cgroups = Cgroups::new(&config.root_cgroup).with_most(most);
-        let promises = Promises::new(allocatable).with_whole_cpus(config.whole_cpus);
-        let promises = promises.with_numa_memory(config.numa_memory.is_some());
+        let cgroups = Cgroups::new(&config.root_cgroup).with_limits(limits);
+        let allocations = NodeAllocations::new(allocatable).with_exclusive_cpus(config.whole_cpus);
+        let allocations = allocations.with_numa_memory(config.numa_memory.is_some());
         Ok(Node {
-            images: Pulls::new(runtime.clone(), files, own, parallel, Patience::default()),
+            images: Pulls::new(
+                runtime.clone(),
+                registry_config_files,
+                builtin_image,
+                max_parallel_pulls,
+                PullRetryPolicy::default(),
+            ),
             logs: LogStore::new(layout.logs(), config.show_logs.then_some(Path::new(VAR_LOG))),
-            cpus: Cpus::new(&config, cgroups.clone()),
+            cpus: CpuManager::new(&config, cgroups.clone()),
             numa: Numa::new(&config, size, cgroups.clone()),
             swap: config.limited_swap.then(|| swap(size, &cgroups)).flatten(),
             cgroups,
-            page_sizes: facts::limited_page_sizes(),
+            page_sizes: crate::linux::huge_pages::limited_page_sizes(),
             devices: Arc::default(),
             device_claims: DeviceClaims::open(&config)?,
-            starts: Semaphore::new(STARTS),
+            starts: Semaphore::new(MAX_CONCURRENT_STARTS),
             shutting_down: watch::Sender::new(false),
-            promises: watch::Sender::new(promises),
+            promises: watch::Sender::new(allocations),
             size,
             allocatable,
             layout,
@@ -135,24 +137,25 @@ impl Node {
         })
     }
 
-    /// Has pods share what there is for all of them. It depends on which there are, and on what they request.
-    pub fn share_out(&self) {
-        let promises = self.promises.borrow().clone();
-        self.cgroups.limit_all(|uid| promises.of(uid).cpu_milli);
+    /// Updates the cgroup limits and CPU shares of all pods together, which depend on the current pods and their
+    /// requests.
+    pub fn update_cgroup_shares(&self) {
+        let allocations = self.promises.borrow().clone();
+        self.cgroups.limit_all(|uid| allocations.of(uid).cpu_milli);
     }
 
-    /// What the kernel can confine processes by.
-    pub fn security_modules(&self) -> Modules {
-        Modules {
+    /// Returns the confinement features that the kernel supports.
+    pub fn security_modules(&self) -> KernelFeatures {
+        KernelFeatures {
             apparmor: has_apparmor(),
-            selinux: facts::has_selinux(),
-            user_namespaces: facts::has_user_namespaces(),
+            selinux: crate::linux::system::has_selinux(),
+            user_namespaces: crate::linux::system::has_user_namespaces(),
         }
     }
 
-    /// Sets aside what the containers of a new pod are to have for themselves. In a sandbox of its runtime, a pod has devices only, and gets
-    /// them when it starts.
-    pub(crate) fn place(&self, desired: &Desired) -> Result<NumaPlacements, PlacementError> {
+    /// Reserves the exclusive resources of a new pod's containers. Nothing is reserved for a pod with a sandboxed
+    /// runtime: it gets no exclusive CPUs or memory, and its devices are allocated when it starts.
+    pub(crate) fn reserve_exclusive_resources(&self, desired: &Desired) -> Result<NumaPlacements, PlacementError> {
         let runtime = self.runtime.handlers().of(&desired.pod, &desired.references).ok().flatten();
         if runtime.is_some_and(|runtime| runtime.handler.has_sandbox()) {
             return Ok(NumaPlacements::new());
@@ -162,47 +165,43 @@ impl Node {
         self.numa.place(&self.cpus, &self.devices, uid, desired.spec())
     }
 
-    /// The node's addresses, of the families that the cluster has.
+    /// Returns the node's addresses in the cluster's IP families.
     pub fn addresses(&self) -> Addresses {
-        let own = self.config.addresses();
-        Addresses { v6: own.v6.filter(|_| self.network.has_ipv6()), ..own }
+        let node_addresses = self.config.addresses();
+        Addresses { v6: node_addresses.v6.filter(|_| self.network.has_ipv6()), ..node_addresses }
     }
 
-    /// Where pods resolve names.
+    /// Returns the cluster DNS settings for pods.
     pub fn cluster_dns(&self) -> ClusterDns {
         let server = self.config.cluster_dns.or_else(|| self.network.name_server());
         ClusterDns { server, domain: self.config.cluster_domain.clone() }
     }
 
-    /// Tells people that something went as it should.
-    pub fn normal(&self, pod: &Pod, reason: &str, message: &str) {
+    /// Emits a Normal event for a pod.
+    pub fn normal_event(&self, pod: &Pod, reason: &str, message: &str) {
         self.uplink.event(&reference(pod), "Normal", reason, message);
     }
 
-    /// Tells people that something went wrong.
-    pub fn warning(&self, pod: &Pod, reason: &str, message: &str) {
+    /// Emits a Warning event for a pod.
+    pub fn warning_event(&self, pod: &Pod, reason: &str, message: &str) {
         self.uplink.event(&reference(pod), "Warning", reason, message);
     }
 }
 
-/// What pods may swap where it is allowed, if the node can tell how much they do.
-fn swap(size: NodeSize, cgroups: &Cgroups) -> Option<Swap> {
-    let room = facts::swap_room().filter(|_| cgroups.is_unified());
-    if room.is_none() {
-        tracing::warn!("no pod can swap: that needs swap space, and cgroups of version 2");
+/// Returns the swap available to pods, if the node has swap and can measure their usage of it.
+fn swap(size: NodeResources, cgroups: &Cgroups) -> Option<Swap> {
+    let capacity = crate::linux::system::swap_capacity().filter(|_| cgroups.is_unified());
+    if capacity.is_none() {
+        tracing::warn!("pods cannot use swap: it requires swap space and cgroup v2");
     }
-    let swap_bytes = i64::try_from(room?.all).unwrap_or(i64::MAX);
+    let swap_bytes = i64::try_from(capacity?.all).unwrap_or(i64::MAX);
     Some(Swap { memory_bytes: size.memory_bytes, swap_bytes })
 }
 
-/// The most processes that pods may have together. The node needs some itself, if only to end the pod that takes them all.
-fn leave_some(room: Room) -> u64 {
-    room.all - room.all / 20
-}
-
-/// The present moment.
-pub fn now() -> Moment {
-    Moment::from(Timestamp::now())
+/// Returns the PID limit for all pods together. The node needs some PIDs itself, if only to evict a pod that takes them
+/// all.
+fn pod_pid_limit(capacity: Observation) -> u64 {
+    capacity.all - capacity.all / 20
 }
 
 fn reference(pod: &Pod) -> ObjectReference {

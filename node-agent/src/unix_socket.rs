@@ -1,4 +1,4 @@
-//! How gRPC reaches who listens at a socket of the node.
+//! gRPC clients for Unix sockets on the node.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use tokio::net::UnixStream;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
-/// Connects to the socket, whatever address is asked for.
+/// Returns a connector that connects to the socket, regardless of the URI.
 pub(crate) fn connector(
     socket: PathBuf,
 ) -> impl Service<Uri, Response = TokioIo<UnixStream>, Error = io::Error, Future: Send> + Send + 'static {
@@ -19,7 +19,7 @@ pub(crate) fn connector(
     })
 }
 
-/// A connection to who listens at the socket, made when it is first needed.
+/// Returns a channel to the socket that connects on first use.
 pub(crate) fn channel(socket: &Path) -> Channel {
     // The name is never resolved.
     Endpoint::from_static("http://localhost").connect_with_connector_lazy(connector(socket.to_owned()))

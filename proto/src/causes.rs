@@ -1,14 +1,14 @@
-//! What an error came of.
+//! Helpers for an error's chain of sources.
 
 use std::error::Error;
 
-/// The nearest cause first.
+/// Iterates over the sources of `error`, the direct source first.
 pub fn causes(error: &dyn Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
     std::iter::successors(error.source(), |cause| (**cause).source())
 }
 
-/// The error with its causes, for a line of the log or a message to somebody: `what failed: why: why that`. What an error says of its cause
-/// itself is not said again.
+/// Formats an error and its sources as `error: cause: root cause`, for logs and messages. A cause that the text already
+/// ends with is not repeated.
 pub fn chain(error: &dyn Error) -> String {
     causes(error).fold(error.to_string(), |text, cause| {
         let cause = cause.to_string();
@@ -16,7 +16,7 @@ pub fn chain(error: &dyn Error) -> String {
     })
 }
 
-/// The last cause alone, or the error where it has none.
+/// Returns the text of the root cause, or of the error itself if it has no source.
 pub fn root(error: &dyn Error) -> String {
     causes(error).last().map_or_else(|| error.to_string(), ToString::to_string)
 }
@@ -29,24 +29,24 @@ mod tests {
 
     #[derive(Debug, thiserror::Error)]
     #[error("cannot read a")]
-    struct Unread(#[source] io::Error);
+    struct ReadError(#[source] io::Error);
 
     #[derive(Debug, thiserror::Error)]
     #[error("cannot read a: {0}")]
-    struct Told(#[source] io::Error);
+    struct ReadErrorWithCause(#[source] io::Error);
 
     #[test]
-    fn a_cause_is_told_once() {
-        assert_eq!(chain(&Told(io::Error::other("the disk is gone"))), "cannot read a: the disk is gone");
+    fn chain_does_not_repeat_a_cause() {
+        assert_eq!(chain(&ReadErrorWithCause(io::Error::other("the disk is gone"))), "cannot read a: the disk is gone");
     }
 
     #[test]
-    fn an_error_is_told_with_its_causes() {
-        let unread = Unread(io::Error::other("the disk is gone"));
+    fn chain_and_root_include_the_cause() {
+        let error = ReadError(io::Error::other("the disk is gone"));
         assert_eq!(
-            (chain(&unread).as_str(), root(&unread).as_str()),
+            (chain(&error).as_str(), root(&error).as_str()),
             ("cannot read a: the disk is gone", "the disk is gone")
         );
-        assert_eq!((chain(&unread.0).as_str(), root(&unread.0).as_str()), ("the disk is gone", "the disk is gone"));
+        assert_eq!((chain(&error.0).as_str(), root(&error.0).as_str()), ("the disk is gone", "the disk is gone"));
     }
 }

@@ -1,12 +1,14 @@
-//! Where a master is reached: a host and a port, parsed once from what people write.
+//! A master's address: a host and a port, parsed once from user input.
 
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-/// The port of the masters' API when none is written.
+pub use crate::compat::deprecated_endpoint_aliases::*;
+
+/// The default port of the masters' API.
 pub const API_PORT: u16 = 6443;
-/// The port of a URL that has none.
+/// The default port of a URL.
 const HTTPS_PORT: u16 = 443;
 
 /// A host (DNS name or IP address, without brackets) and a port.
@@ -16,40 +18,39 @@ pub struct Endpoint {
     port: u16,
 }
 
-/// A host as it stands before a port: an address of IPv6 is in brackets.
-pub fn before_port(host: &str) -> Cow<'_, str> {
+/// Formats a host for use in `host:port`, putting an IPv6 address in brackets.
+pub fn bracket_ipv6(host: &str) -> Cow<'_, str> {
     if host.contains(':') { format!("[{host}]").into() } else { host.into() }
 }
 
-/// Why a text names no endpoint.
+/// An error parsing an endpoint.
 #[derive(Debug, thiserror::Error)]
-#[error("{text:?} is not an address: write https://HOST:PORT or HOST:PORT")]
+#[error("invalid address {text:?}: expected https://HOST:PORT or HOST:PORT")]
 pub struct EndpointError {
     text: String,
 }
 
 impl Endpoint {
-    /// From parts that are known to be good.
+    /// Creates an endpoint without validating the parts.
     pub fn new(host: impl Into<String>, port: u16) -> Self {
         Self { host: host.into(), port }
     }
 
-    /// From the `server` of a kubeconfig: a URL, whose port is that of HTTPS when none is written.
+    /// Parses the `server` URL of a kubeconfig. The port defaults to 443.
     pub fn from_url(text: &str) -> Result<Self, EndpointError> {
         parse(text, HTTPS_PORT).ok_or_else(|| EndpointError { text: text.to_owned() })
     }
 
-    /// The DNS name or IP address, as the server's certificate must carry it.
+    /// Returns the DNS name or IP address, as it must appear in the server's certificate.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// The TCP port.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// `https://host:port`
+    /// Returns `https://host:port`.
     pub fn url(&self) -> String {
         format!("https://{self}")
     }
@@ -57,25 +58,24 @@ impl Endpoint {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", before_port(&self.host), self.port)
+        write!(f, "{}:{}", bracket_ipv6(&self.host), self.port)
     }
 }
 
 impl FromStr for Endpoint {
     type Err = EndpointError;
 
-    /// Takes `https://host:port`, `host:port`, `host`, `[v6]:port` and `[v6]`; a trailing `/` is allowed.
+    /// Parses `https://host:port`, `host:port`, `host`, `[v6]:port` or `[v6]`. A trailing `/` is allowed.
     fn from_str(text: &str) -> Result<Self, EndpointError> {
         parse(text, API_PORT).ok_or_else(|| EndpointError { text: text.to_owned() })
     }
 }
 
-/// With `usual` for a port that is not written.
-pub(crate) fn parse(text: &str, usual: u16) -> Option<Endpoint> {
+pub(crate) fn parse(text: &str, default_port: u16) -> Option<Endpoint> {
     let authority = text.strip_prefix("https://").unwrap_or(text);
     let authority = authority.strip_suffix('/').unwrap_or(authority);
     let (host, port) = split(authority)?;
-    let port = port.map_or(Some(usual), |port| port.parse().ok().filter(|port| *port != 0))?;
+    let port = port.map_or(Some(default_port), |port| port.parse().ok().filter(|port| *port != 0))?;
     rustls::pki_types::ServerName::try_from(host).ok()?;
     Some(Endpoint::new(host, port))
 }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_write() {
+    fn parses_common_notations() {
         check("https://m1:6443", Some(("m1", "m1:6443")));
         check("https://m1.example.org", Some(("m1.example.org", "m1.example.org:6443")));
         check("10.0.0.1:7000/", Some(("10.0.0.1", "10.0.0.1:7000")));
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_without_a_port_means_that_of_https() {
+    fn url_without_port_defaults_to_443() {
         for (text, expected) in
             [("https://m1", "m1:443"), ("https://[fd00::1]/", "[fd00::1]:443"), ("https://m1:6443", "m1:6443")]
         {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused() {
+    fn rejects_invalid_addresses() {
         for text in ["", "http://m1:6443", "m1:0", "m1:x", "m1:70000", "fd00::1", "m1/path", "[fd00::1]x", "a b:1"] {
             check(text, None);
         }

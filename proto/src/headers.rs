@@ -1,10 +1,12 @@
-//! Headers that concern one connection. Whoever passes a request or an answer on to somebody else leaves them behind.
+//! Hop-by-hop headers, which a proxy must remove from the requests and responses that it forwards.
 
 use http::header::CONNECTION;
 use http::{HeaderMap, HeaderName};
 
-/// `Trailer` is none of them: it announces what comes after the body, and that is passed on too.
-fn is_of_one_connection(name: &HeaderName) -> bool {
+pub use crate::compat::deprecated_headers_aliases::*;
+
+/// `Trailer` is not included: it announces the trailers, which are forwarded too.
+fn is_hop_by_hop(name: &HeaderName) -> bool {
     matches!(
         name.as_str(),
         "connection"
@@ -19,22 +21,22 @@ fn is_of_one_connection(name: &HeaderName) -> bool {
     )
 }
 
-/// Drops them, and those that `Connection` names.
-pub fn drop_of_one_connection(headers: &mut HeaderMap) {
-    // Looking at the names that are there takes less than looking up all that might be.
-    let mut names: Vec<HeaderName> = headers.keys().filter(|name| is_of_one_connection(name)).cloned().collect();
+/// Removes the hop-by-hop headers, including those listed in `Connection`.
+pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    // Scanning the headers that are present is cheaper than looking up every possible name.
+    let mut names: Vec<HeaderName> = headers.keys().filter(|name| is_hop_by_hop(name)).cloned().collect();
     if names.contains(&CONNECTION) {
-        names.extend(words(headers, CONNECTION).filter_map(|word| word.parse().ok()));
+        names.extend(list_items(headers, CONNECTION).filter_map(|item| item.parse().ok()));
     }
     for name in names {
         headers.remove(name);
     }
 }
 
-/// The words of a header that is a list.
-pub fn words(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
+/// Iterates over the items of a comma-separated header.
+pub fn list_items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).map(str::trim).filter(|word| !word.is_empty())
+    values.flat_map(|value| value.split(',')).map(str::trim).filter(|item| !item.is_empty())
 }
 
 #[cfg(test)]
@@ -46,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_concerns_one_connection_stays_behind() {
+    fn removes_hop_by_hop_headers() {
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("connection", "keep-alive, X-Private"),
@@ -65,8 +67,8 @@ mod tests {
         ] {
             headers.append(name, HeaderValue::from_static(value));
         }
-        drop_of_one_connection(&mut headers);
-        let left: BTreeSet<&str> = headers.keys().map(HeaderName::as_str).collect();
-        assert_eq!(left, BTreeSet::from(["etag", "trailer"]));
+        remove_hop_by_hop(&mut headers);
+        let remaining: BTreeSet<&str> = headers.keys().map(HeaderName::as_str).collect();
+        assert_eq!(remaining, BTreeSet::from(["etag", "trailer"]));
     }
 }

@@ -1,11 +1,11 @@
-//! New keys, for certificates and for tokens.
+//! Generates keys for certificates and tokens.
 //!
-//! The curve is named here, since a minor version of the crate that makes keys may change its default, and masters and nodes of different
-//! builds must take each other's signing requests.
+//! The curve is explicit because a minor version of rcgen may change its default, and masters and nodes of different
+//! builds must accept each other's signing requests.
 
 use rcgen::{Error, KeyPair, PKCS_ECDSA_P256_SHA256};
 
-/// A new key of P-256, which everything that speaks TLS takes.
+/// Generates a P-256 key, which all TLS implementations support.
 pub fn generate() -> Result<KeyPair, Error> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
@@ -15,7 +15,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_key_is_of_the_curve_that_every_release_takes() {
+    fn generated_key_uses_p256() {
         assert_eq!(generate().unwrap().algorithm(), &PKCS_ECDSA_P256_SHA256);
     }
 }

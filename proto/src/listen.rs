@@ -1,4 +1,4 @@
-//! Opens ports.
+//! Opens TCP listeners.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,22 +6,21 @@ use std::net::SocketAddr;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Callers that the kernel keeps until they are accepted.
-const QUEUE: u32 = 1024;
+const BACKLOG: u32 = 1024;
 
-/// Listens at this address. A port at `::` takes callers of both families, whatever the machine's default (`net.ipv6.bindv6only`) is.
-pub fn listen(at: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    listen_by(socket, at)
+/// Listens on `address`. A listener on `::` accepts both IPv4 and IPv6, regardless of `net.ipv6.bindv6only`.
+pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    listen_with(socket, address)
 }
 
-fn listen_by(socket: TcpSocket, at: SocketAddr) -> io::Result<TcpListener> {
+fn listen_with(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
-    if at.is_ipv6() {
+    if address.is_ipv6() {
         setsockopt(&socket, sockopt::Ipv6V6Only, &false)?;
     }
-    socket.bind(at)?;
-    socket.listen(QUEUE)
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 #[cfg(test)]
@@ -33,10 +32,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_of_all_addresses_takes_both_families_whatever_the_default_is() {
+    async fn wildcard_listener_is_dual_stack_even_with_bindv6only() {
         let Ok(socket) = TcpSocket::new_v6() else { return xebec_test_support::skip::because("IPv6") };
         setsockopt(&socket, sockopt::Ipv6V6Only, &true).unwrap();
-        let listener = listen_by(socket, (Ipv6Addr::UNSPECIFIED, 0).into()).unwrap();
+        let listener = listen_with(socket, (Ipv6Addr::UNSPECIFIED, 0).into()).unwrap();
         let port = listener.local_addr().unwrap().port();
         assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_ok());
     }

@@ -1,42 +1,44 @@
-//! What nodes count, in the text format of Prometheus.
+//! Writes node metrics in the Prometheus text format.
 
 use std::fmt::{Result, Write};
 use std::time::Duration;
 
-/// Says what a metric is; its values follow.
-pub fn head(text: &mut impl Write, name: &str, help: &str, kind: &str) -> Result {
+pub use crate::compat::deprecated_metrics_aliases::*;
+
+/// Writes the HELP and TYPE lines of a metric.
+pub fn write_header(text: &mut impl Write, name: &str, help: &str, kind: &str) -> Result {
     writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}")
 }
 
-/// How often something took how long.
+/// A histogram of durations.
 #[derive(Clone, Debug)]
 pub struct Histogram {
     bounds: Vec<Duration>,
-    /// What was within each bound and not within the one before; the last is what was beyond all.
+    /// Non-cumulative count per bucket. The last entry counts values above all bounds.
     counts: Vec<u64>,
     total: Duration,
 }
 
 impl Histogram {
-    /// Nothing yet, to be told by these bounds, the lowest first.
+    /// Creates an empty histogram with ascending bucket bounds in milliseconds.
     pub fn new(bounds_ms: &[u64]) -> Histogram {
-        Histogram::of(bounds_ms.iter().copied().map(Duration::from_millis).collect())
+        Histogram::with_bounds(bounds_ms.iter().copied().map(Duration::from_millis).collect())
     }
 
-    /// The same for what may take less than a millisecond.
-    pub fn of(bounds: Vec<Duration>) -> Histogram {
+    /// Like `new`, but allows bounds below one millisecond.
+    pub fn with_bounds(bounds: Vec<Duration>) -> Histogram {
         Histogram { counts: vec![0; bounds.len() + 1], bounds, total: Duration::ZERO }
     }
 
-    /// Counts one more.
-    pub fn add(&mut self, time: Duration) {
+    /// Records one observation.
+    pub fn observe(&mut self, time: Duration) {
         self.counts[self.bounds.partition_point(|bound| *bound < time)] += 1;
         self.total += time;
     }
 
-    /// The values of a metric with these labels, such as `name="web"`, or none.
+    /// Writes the samples with the given labels, such as `name="web"`. `labels` may be empty.
     pub fn write(&self, text: &mut impl Write, name: &str, labels: &str) -> Result {
-        let (before, alone) = match labels {
+        let (label_prefix, label_set) = match labels {
             "" => (String::new(), String::new()),
             labels => (format!("{labels},"), format!("{{{labels}}}")),
         };
@@ -44,9 +46,9 @@ impl Histogram {
         let bounds = self.bounds.iter().map(|bound| bound.as_secs_f64().to_string());
         for (count, bound) in self.counts.iter().zip(bounds.chain(["+Inf".to_owned()])) {
             sum += count;
-            writeln!(text, "{name}_bucket{{{before}le=\"{bound}\"}} {sum}")?;
+            writeln!(text, "{name}_bucket{{{label_prefix}le=\"{bound}\"}} {sum}")?;
         }
-        writeln!(text, "{name}_sum{alone} {}\n{name}_count{alone} {sum}", self.total.as_secs_f64())
+        writeln!(text, "{name}_sum{label_set} {}\n{name}_count{label_set} {sum}", self.total.as_secs_f64())
     }
 }
 
@@ -55,9 +57,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_counts_for_its_bound_and_all_above() {
+    fn histogram_buckets_are_cumulative() {
         let mut times = Histogram::new(&[5, 1000]);
-        [5, 6, 2000].into_iter().for_each(|time| times.add(Duration::from_millis(time)));
+        [5, 6, 2000].into_iter().for_each(|time| times.observe(Duration::from_millis(time)));
         let text = |labels| {
             let mut text = String::new();
             times.write(&mut text, "t", labels).unwrap();

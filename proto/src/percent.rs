@@ -1,15 +1,15 @@
-//! Percent-encoding, as URLs and the names of headers have it.
+//! Percent-encoding for URLs and header names.
 
-/// Fit for any part of a URL.
+/// Encodes `text` so that it is safe in any part of a URL.
 pub fn encode(text: &str) -> String {
-    let written = |byte: u8| match byte {
+    let encode_byte = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
         byte => format!("%{byte:02X}"),
     };
-    text.bytes().map(written).collect()
+    text.bytes().map(encode_byte).collect()
 }
 
-/// `%40` stands for `@`; what is no such code stands for itself.
+/// Decodes sequences such as `%40` (`@`). Invalid sequences are left as they are.
 pub fn decode(text: &str) -> String {
     let mut parts = text.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_comes_back() {
+    fn round_trips_and_preserves_invalid_sequences() {
         assert_eq!(encode("a=b,ä~"), "a%3Db%2C%C3%A4~");
         assert_eq!(decode("a%3Db%2c%C3%A4~"), "a=b,ä~");
         assert_eq!(decode("100%, %+1%zz%4"), "100%, %+1%zz%4");

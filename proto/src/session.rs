@@ -1,25 +1,27 @@
-//! How a master and a node agent know of each other that they live: all that a session waits for, from one number.
+//! Liveness detection between a master and a node agent. All session timeouts derive from the heartbeat interval.
 //!
-//! Whoever was kept from working itself has not been told that the other is silent. So silence is counted in short looks: one
-//! who stood still has missed one of them, and then hears what has come meanwhile.
+//! A process that was stalled itself must not conclude that its peer was silent. Silence is therefore counted in short
+//! waits: a stall costs only one wait, after which the messages that arrived in the meantime are read.
 
 use std::time::Duration;
 
 use tonic::{Status, Streaming};
 
-/// How often each says something, if only that it is there.
+pub use crate::compat::deprecated_session_aliases::*;
+
+/// The default interval at which each side sends a message, if only a heartbeat.
 pub const HEARTBEAT: Duration = Duration::from_secs(1);
-/// Who has been silent for so long is late: two heartbeats have not come. Whoever can do without it does.
-pub const LATE: Duration = Duration::from_millis(2500);
-/// Who has been silent for so long is gone. Shorter, and one who is short of CPU loses sessions that only cost it more when they
-/// are made again.
-pub const GONE: Duration = Duration::from_secs(10);
+/// After this much silence (two missed heartbeats), a peer is late. It is avoided if there is an alternative.
+pub const LATE_TIMEOUT: Duration = Duration::from_millis(2500);
+/// After this much silence, a peer is considered dead. With a shorter timeout, a CPU-starved peer would lose its
+/// sessions, and re-establishing them would add to its load.
+pub const DEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a look lasts. Longer than a heartbeat: while all is well, none ends without a message.
-pub const LOOK: Duration = Duration::from_millis(1250);
+/// The length of one wait for a message. Longer than the heartbeat interval, so no wait times out on a healthy session.
+pub const POLL_TIMEOUT: Duration = Duration::from_millis(1250);
 
-/// How often each side of a session says something. Masters of thousands of nodes may ask for less than [`HEARTBEAT`]; [`LATE`] and
-/// [`LOOK`] grow with it.
+/// The heartbeat interval of a session. Masters with thousands of nodes may request a longer interval than
+/// [`HEARTBEAT`]; [`LATE_TIMEOUT`] and [`POLL_TIMEOUT`] scale with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartbeatInterval(Duration);
 
@@ -30,59 +32,62 @@ impl Default for HeartbeatInterval {
 }
 
 impl HeartbeatInterval {
-    /// With it, who is late is [`GONE`].
-    const LONGEST: Duration = Duration::from_secs(4);
+    /// At this interval, the late timeout equals [`DEAD_TIMEOUT`].
+    const MAX: Duration = Duration::from_secs(4);
 
-    /// `None`: it is less than one second, or more than four.
+    /// Returns `None` unless `interval` is between one and four seconds.
     pub fn new(interval: Duration) -> Option<Self> {
-        (HEARTBEAT..=Self::LONGEST).contains(&interval).then_some(Self(interval))
+        (HEARTBEAT..=Self::MAX).contains(&interval).then_some(Self(interval))
     }
 
-    /// As a welcome says it. What makes no sense is taken for nothing.
+    /// Converts the value in a Welcome message. Values out of range give the default.
     pub fn from_millis(millis: u32) -> Self {
         Self::new(Duration::from_millis(millis.into())).unwrap_or_default()
     }
 
-    /// For a welcome.
+    /// Returns the value for a Welcome message.
     pub fn millis(self) -> u32 {
         self.0.as_millis() as u32
     }
 
-    /// Between two heartbeats.
     pub fn get(self) -> Duration {
         self.0
     }
 
-    /// What [`LATE`] is.
-    pub fn late(self) -> Duration {
-        self.look() * 2
+    /// Returns [`LATE_TIMEOUT`], scaled to this interval.
+    pub fn late_timeout(self) -> Duration {
+        self.poll_timeout() * 2
     }
 
-    /// What [`LOOK`] is.
-    pub fn look(self) -> Duration {
+    /// Returns [`POLL_TIMEOUT`], scaled to this interval.
+    pub fn poll_timeout(self) -> Duration {
         self.0 * 5 / 4
     }
 
-    /// The next message, or `None` if the other is silent for longer than `patience` says, which is asked at each look.
+    /// Returns the next message, or `None` if the peer is silent for longer than `silence_timeout`, which is
+    /// re-evaluated before each wait.
     pub async fn next<T>(
         self,
         inbound: &mut Streaming<T>,
-        patience: impl Fn() -> Duration,
+        silence_timeout: impl Fn() -> Duration,
     ) -> Option<Result<Option<T>, Status>> {
         let mut silent = Duration::ZERO;
-        while silent < patience() {
-            match tokio::time::timeout(self.look(), inbound.message()).await {
-                Ok(heard) => return Some(heard),
-                Err(_) => silent += self.look(),
+        while silent < silence_timeout() {
+            match tokio::time::timeout(self.poll_timeout(), inbound.message()).await {
+                Ok(received) => return Some(received),
+                Err(_) => silent += self.poll_timeout(),
             }
         }
         None
     }
 }
 
-/// [`HeartbeatInterval::next`] of a session with the usual heartbeat.
-pub async fn next<T>(inbound: &mut Streaming<T>, patience: impl Fn() -> Duration) -> Option<Result<Option<T>, Status>> {
-    HeartbeatInterval::default().next(inbound, patience).await
+/// [`HeartbeatInterval::next`] with the default interval.
+pub async fn next<T>(
+    inbound: &mut Streaming<T>,
+    silence_timeout: impl Fn() -> Duration,
+) -> Option<Result<Option<T>, Status>> {
+    HeartbeatInterval::default().next(inbound, silence_timeout).await
 }
 
 #[cfg(test)]
@@ -90,14 +95,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_times_follow_the_heartbeat() {
+    fn timeouts_scale_with_the_heartbeat_interval() {
         let times = |millis| {
             let interval = HeartbeatInterval::from_millis(millis);
-            (interval.get(), interval.look(), interval.late())
+            (interval.get(), interval.poll_timeout(), interval.late_timeout())
         };
-        for unsaid_or_wrong in [0, 999, 1_000, 4_001, u32::MAX] {
-            assert_eq!(times(unsaid_or_wrong), (HEARTBEAT, LOOK, LATE));
+        for millis_for_default in [0, 999, 1_000, 4_001, u32::MAX] {
+            assert_eq!(times(millis_for_default), (HEARTBEAT, POLL_TIMEOUT, LATE_TIMEOUT));
         }
-        assert_eq!(times(4_000), (Duration::from_secs(4), Duration::from_secs(5), GONE));
+        assert_eq!(times(4_000), (Duration::from_secs(4), Duration::from_secs(5), DEAD_TIMEOUT));
     }
 }

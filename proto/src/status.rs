@@ -1,31 +1,32 @@
-//! How API errors travel over gRPC: the code as gRPC's nearest, the whole Kubernetes Status as JSON in the details.
+//! Maps API errors to gRPC: the closest gRPC code, with the full Kubernetes Status as JSON in the details.
 
 use bytes::Bytes;
 use tonic::{Code, ConnectError, Status};
 
 use crate::causes::causes;
+pub use crate::compat::deprecated_status_aliases::*;
 
-/// gRPC carries details in a header; what is longer is cut off there by peers, so we leave it out ourselves.
+/// gRPC sends details in a header, which peers truncate if it is too long, so longer details are omitted.
 const MAX_DETAILS: usize = 6 * 1024;
 
-/// A gRPC status for an HTTP status, with the Status's JSON as its details.
+/// Returns a gRPC status for an HTTP status, with the JSON of the Status as its details.
 pub fn to_tonic(http_status: u16, status_json: Bytes, message: impl Into<String>) -> Status {
     let details = if status_json.len() <= MAX_DETAILS { status_json } else { Bytes::new() };
     Status::with_details(code(http_status), message, details)
 }
 
-/// The Status's JSON, when the other side sent one.
+/// Returns the JSON of the Status, if the peer sent one.
 pub fn details_json(status: &Status) -> Option<&[u8]> {
     let details = status.details();
     (details.first() == Some(&b'{')).then_some(details)
 }
 
-/// Whether there was nobody to take the request: it was certainly not done.
-pub fn is_unheard(status: &Status) -> bool {
+/// Whether the connection could not be established, so the request was certainly not executed.
+pub fn is_connect_failure(status: &Status) -> bool {
     causes(status).any(|cause| cause.is::<ConnectError>())
 }
 
-/// gRPC's nearest word for an HTTP status.
+/// Returns the closest gRPC code for an HTTP status.
 pub fn code(http_status: u16) -> Code {
     match http_status {
         400 | 413 | 415 | 422 => Code::InvalidArgument,
@@ -43,7 +44,7 @@ pub fn code(http_status: u16) -> Code {
     }
 }
 
-/// The HTTP status that is nearest to gRPC's word: what audit and metrics call it.
+/// Returns the closest HTTP status for a gRPC code, for audit logs and metrics.
 pub fn http_code(code: Code) -> u16 {
     match code {
         Code::Ok => 200,
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_status_json_travels_in_the_details() {
+    fn status_json_is_sent_in_the_details() {
         let status = to_tonic(404, Bytes::from_static(b"{\"code\":404}"), "pods \"a\" not found");
         assert_eq!(status.code(), Code::NotFound);
         assert_eq!(details_json(&status), Some(&b"{\"code\":404}"[..]));
@@ -75,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn details_too_long_for_a_header_are_left_out() {
+    fn oversized_details_are_omitted() {
         let status = to_tonic(422, Bytes::from(vec![b'{'; MAX_DETAILS + 1]), "long");
         assert_eq!((status.code(), status.message()), (Code::InvalidArgument, "long"));
         assert_eq!(details_json(&status), None);

@@ -1,10 +1,11 @@
-//! A beat for what is looked at again and again.
+//! A timer for periodic work.
 
 use std::time::Duration;
 
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-/// The first tick comes at once. After one that came late the next is a whole period away: what was missed is not made up for.
+/// Returns an interval whose first tick is immediate. After a late tick, the next one is a full period later; missed
+/// ticks are not made up.
 pub fn every(period: Duration) -> Interval {
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,6 +1,6 @@
-//! Join tokens as people carry them: `XB1<sha256 of the serving CA>::<id>.<secret>`.
+//! The text form of join tokens: `XB1<sha256 of the serving CA>::<id>.<secret>`.
 //!
-//! The hash lets a joiner that trusts nobody yet recognise the cluster before it says the secret.
+//! The hash lets a joining machine, which has no trusted CA yet, verify the cluster before it sends the secret.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,10 +9,10 @@ use sha2::{Digest, Sha256};
 
 const PREFIX: &str = "XB1";
 const HASH_HEX: usize = 64;
-/// The lengths of id and secret in the tokens that masters make.
+/// The lengths of the ID and the secret in tokens that masters generate.
 const ID_HEX: usize = 10;
 const SECRET_HEX: usize = 40;
-/// How the full form of a k3s token begins.
+/// The prefix of a k3s token in its full form.
 const K3S_PREFIX: &str = "K10";
 
 /// The parts of a join token. `Debug` hides the secret.
@@ -20,40 +20,40 @@ const K3S_PREFIX: &str = "K10";
 pub struct JoinToken {
     /// SHA-256 of the serving CA's DER.
     pub ca_hash: [u8; 32],
-    /// Names the token in lists.
+    /// Identifies the token in listings.
     pub id: String,
-    /// What proves that the joiner was invited.
+    /// The credential that authorizes the join.
     pub secret: String,
 }
 
-/// Why a text is no token. Never repeats the text: it may hold a secret.
+/// An error parsing a token. Never includes the input, which may contain a secret.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum TokenError {
-    /// It does not begin as a token does.
-    #[error("a join token begins with {PREFIX} and has the form XB1<sha256 of the CA certificate>::<id>.<secret>")]
+    /// The prefix or the `::` separator is missing.
+    #[error("a join token starts with {PREFIX} and has the form XB1<sha256 of the CA certificate>::<id>.<secret>")]
     Form,
     /// The hash part is not 64 hexadecimal digits.
-    #[error("the join token's CA hash is not 64 hexadecimal digits: was the token copied whole?")]
+    #[error("the join token's CA hash is not 64 hexadecimal digits: check that the whole token was copied")]
     Hash,
-    /// Id or secret are missing, or hold other than lower-case letters and digits.
-    #[error("the join token's part after `::` is not <id>.<secret>: was the token copied whole?")]
+    /// The ID or secret is missing, or has characters other than lower-case letters and digits.
+    #[error("the join token's part after `::` is not <id>.<secret>: check that the whole token was copied")]
     Credential,
-    /// It is only the beginning of a token.
-    #[error("the join token is cut short: copy all of its {} characters", PREFIX.len() + HASH_HEX + ID_HEX + SECRET_HEX + "::.".len())]
+    /// The input is only a prefix of a token.
+    #[error("the join token is truncated: copy all of its {} characters", PREFIX.len() + HASH_HEX + ID_HEX + SECRET_HEX + "::.".len())]
     Truncated,
-    /// It has the form of a k3s token.
-    #[error("this is a k3s token, and Xebec cannot join a k3s cluster: its own join tokens begin with {PREFIX}")]
+    /// The input is a k3s token.
+    #[error("this is a k3s token, and Xebec cannot join a k3s cluster: Xebec join tokens start with {PREFIX}")]
     K3s,
 }
 
 impl JoinToken {
-    /// The whole token, secret included: for the one moment when it is shown.
+    /// Returns the full token, including the secret, for the one time that it is displayed.
     pub fn reveal(&self) -> String {
         format!("{PREFIX}{}::{}.{}", hex(&self.ca_hash), self.id, self.secret)
     }
 
-    /// Whether this authority is the one that the token names.
-    pub fn names(&self, ca_der: &[u8]) -> bool {
+    /// Whether the given CA matches the token's hash.
+    pub fn matches_ca(&self, ca_der: &[u8]) -> bool {
         <[u8; 32]>::from(Sha256::digest(ca_der)) == self.ca_hash
     }
 }
@@ -79,30 +79,31 @@ impl FromStr for JoinToken {
         let (hash, credential) = rest.split_once("::").ok_or(TokenError::Form)?;
         let ca_hash = unhex(hash).ok_or(TokenError::Hash)?;
         let (id, secret) = credential.split_once('.').ok_or(TokenError::Credential)?;
-        if !is_word(id) || !is_word(secret) {
+        if !is_valid_credential_part(id) || !is_valid_credential_part(secret) {
             return Err(TokenError::Credential);
         }
         Ok(Self { ca_hash, id: id.to_owned(), secret: secret.to_owned() })
     }
 }
 
-/// Whether what follows the prefix has the form of a token up to its end, and ends too early.
+/// Whether the text after the prefix is well-formed as far as it goes, but too short.
 fn is_truncated(rest: &str) -> bool {
-    let form = format!("{}::{}.{}", "x".repeat(HASH_HEX), "x".repeat(ID_HEX), "x".repeat(SECRET_HEX));
-    let fits = |(found, wanted): (u8, u8)| if wanted == b'x' { found.is_ascii_hexdigit() } else { found == wanted };
-    rest.len() < form.len() && rest.bytes().zip(form.bytes()).all(fits)
+    let template = format!("{}::{}.{}", "x".repeat(HASH_HEX), "x".repeat(ID_HEX), "x".repeat(SECRET_HEX));
+    let matches_template =
+        |(found, expected): (u8, u8)| if expected == b'x' { found.is_ascii_hexdigit() } else { found == expected };
+    rest.len() < template.len() && rest.bytes().zip(template.bytes()).all(matches_template)
 }
 
-fn is_word(text: &str) -> bool {
+fn is_valid_credential_part(text: &str) -> bool {
     !text.is_empty() && text.len() <= 128 && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
 }
 
-/// Lower-case hexadecimal digits.
+/// Encodes bytes as lower-case hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The 32 bytes that 64 hexadecimal digits stand for.
+/// Decodes 64 hexadecimal digits into 32 bytes.
 pub fn unhex(text: &str) -> Option<[u8; 32]> {
     if text.len() != HASH_HEX || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
@@ -123,13 +124,13 @@ mod tests {
     }
 
     #[test]
-    fn a_token_survives_being_written_and_read() {
+    fn token_round_trips() {
         assert_eq!(sample().reveal().parse(), Ok(sample()));
         assert_eq!(format!(" {}\n", sample().reveal()).parse(), Ok(sample()));
     }
 
     #[test]
-    fn what_is_not_a_token_is_refused() {
+    fn rejects_malformed_tokens() {
         let hash = "ab".repeat(32);
         let check = |text: &str, expect| assert_eq!(text.parse::<JoinToken>(), Err(expect), "{text}");
         check("", TokenError::Form);
@@ -151,12 +152,12 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_is_cut_short_anywhere_is_recognised() {
-        let whole = JoinToken { id: hex(&[1; 5]), secret: hex(&[0xc2; 20]), ..sample() }.reveal();
-        assert!(whole.parse::<JoinToken>().is_ok());
-        for length in PREFIX.len()..whole.len() {
-            assert_eq!(whole[..length].parse::<JoinToken>(), Err(TokenError::Truncated), "{length}");
+    fn detects_truncation_at_any_length() {
+        let token = JoinToken { id: hex(&[1; 5]), secret: hex(&[0xc2; 20]), ..sample() }.reveal();
+        assert!(token.parse::<JoinToken>().is_ok());
+        for length in PREFIX.len()..token.len() {
+            assert_eq!(token[..length].parse::<JoinToken>(), Err(TokenError::Truncated), "{length}");
         }
-        assert!(TokenError::Truncated.to_string().contains(&whole.len().to_string()));
+        assert!(TokenError::Truncated.to_string().contains(&token.len().to_string()));
     }
 }

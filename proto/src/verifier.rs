@@ -1,7 +1,7 @@
-//! Whose certificates a client believes, where that is not simply what some authority has signed.
+//! Custom verification of server certificates, for cases beyond a plain CA signature check.
 //!
-//! Whom to believe is a [`Judge`]'s to say. That the server holds the key of the certificate it shows is seen to here, whatever the judge
-//! says: without that a certificate would be no more than a copy of one.
+//! A [`TrustPolicy`] decides which certificates to trust. This module always verifies that the server holds the
+//! certificate's private key; otherwise a copy of a certificate would be enough to impersonate its owner.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -15,20 +15,21 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::tls::{fingerprint, provider};
+pub use crate::compat::deprecated_verifier_aliases::*;
+use crate::crypto::{fingerprint, provider};
 
-/// What a server shows, and who it should be.
+/// The certificate that a server presented, and the context for verifying it.
 #[derive(Clone, Copy, Debug)]
 pub struct PresentedCertificate<'a> {
-    /// The server's own certificate.
+    /// The leaf certificate.
     pub certificate: &'a CertificateDer<'a>,
-    /// What came with it.
+    /// The intermediate certificates.
     pub chain: &'a [CertificateDer<'a>],
-    /// Whom the client wants.
+    /// The server name that the client expects.
     pub name: &'a ServerName<'a>,
-    /// What the server says of revocation.
+    /// The stapled OCSP response.
     pub ocsp: &'a [u8],
-    /// When.
+    /// The time of verification.
     pub now: UnixTime,
 }
 
@@ -36,63 +37,66 @@ pub struct PresentedCertificate<'a> {
 pub type Shown<'a> = PresentedCertificate<'a>;
 
 impl PresentedCertificate<'_> {
-    /// What another verifier says to it.
+    /// Delegates verification to `verifier`.
     pub fn verify(&self, verifier: &dyn ServerCertVerifier) -> Result<(), Error> {
         verifier.verify_server_cert(self.certificate, self.chain, self.name, self.ocsp, self.now).map(drop)
     }
 }
 
-/// Says whom to believe.
-pub trait Judge: Debug + Send + Sync + 'static {
-    /// Whether the server is who it should be; an error says why not.
-    fn judge(&self, shown: PresentedCertificate<'_>) -> Result<(), Error>;
+/// Decides which server certificates to trust.
+pub trait TrustPolicy: Debug + Send + Sync + 'static {
+    /// Returns an error if the certificate is not trusted for the expected server.
+    fn judge(&self, presented: PresentedCertificate<'_>) -> Result<(), Error>;
 }
 
-/// Believes everybody who holds the key of the certificate shown.
+/// Trusts any server that holds the key of the certificate that it presents.
 #[derive(Debug)]
-pub struct Anybody;
+pub struct TrustAny;
 
-impl Judge for Anybody {
+impl TrustPolicy for TrustAny {
     fn judge(&self, _: PresentedCertificate<'_>) -> Result<(), Error> {
         Ok(())
     }
 }
 
-/// The verifier for every CA bundle that a user configures, and for the system's. Certificates that cannot be parsed are left out.
+/// Returns the verifier used for every user-configured CA bundle and for the system bundle. Certificates that cannot be
+/// parsed are skipped.
 ///
-/// It accepts a chain that ends at one of `certificates`, and also a server certificate that is itself among them, as Go and OpenSSL do.
-/// rustls alone refuses such a certificate if it says `CA:TRUE`, which is what `openssl req -x509` writes.
-pub fn trusting(certificates: Vec<CertificateDer<'_>>) -> Arc<dyn ServerCertVerifier> {
+/// It accepts a chain that ends at one of `certificates`, and also a server certificate that is itself among them, as
+/// Go and OpenSSL do. rustls alone rejects such a certificate if it has `CA:TRUE`, which `openssl req -x509` sets.
+pub fn verifier_trusting(certificates: Vec<CertificateDer<'_>>) -> Arc<dyn ServerCertVerifier> {
     let listed = certificates.iter().map(fingerprint).collect();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates);
     // Building fails only without roots.
-    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build().ok();
-    judged(Bundle { listed, chains })
+    let chain_verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build().ok();
+    policy_verifier(CaBundlePolicy { listed, chain_verifier })
 }
 
 #[derive(Debug)]
-struct Bundle {
+struct CaBundlePolicy {
     /// SHA-256 of each certificate.
     listed: BTreeSet<[u8; 32]>,
-    chains: Option<Arc<WebPkiServerVerifier>>,
+    chain_verifier: Option<Arc<WebPkiServerVerifier>>,
 }
 
-impl Judge for Bundle {
-    fn judge(&self, shown: PresentedCertificate<'_>) -> Result<(), Error> {
-        if self.listed.contains(&fingerprint(shown.certificate)) {
-            return verify_listed(shown);
+impl TrustPolicy for CaBundlePolicy {
+    fn judge(&self, presented: PresentedCertificate<'_>) -> Result<(), Error> {
+        if self.listed.contains(&fingerprint(presented.certificate)) {
+            return verify_directly_trusted(presented);
         }
-        let why = "this machine trusts no certificate authorities; Debian has them in the package ca-certificates";
-        shown.verify(self.chains.as_deref().ok_or_else(|| Error::General(why.to_owned()))?)
+        let message =
+            "no trusted CA certificates found on this machine; on Debian, install the ca-certificates package";
+        presented.verify(self.chain_verifier.as_deref().ok_or_else(|| Error::General(message.to_owned()))?)
     }
 }
 
-/// A certificate that is trusted directly needs no issuer, but name, dates and purpose count.
-fn verify_listed(shown: PresentedCertificate<'_>) -> Result<(), Error> {
-    verify_server_name(&ParsedCertificate::try_from(shown.certificate)?, shown.name)?;
-    let (_, parsed) = X509Certificate::from_der(shown.certificate).map_err(|_| CertificateError::BadEncoding)?;
-    let now = i64::try_from(shown.now.as_secs()).unwrap_or(i64::MAX);
+/// Verifies a directly trusted certificate. It needs no issuer, but its name, validity period and key usage are
+/// checked.
+fn verify_directly_trusted(presented: PresentedCertificate<'_>) -> Result<(), Error> {
+    verify_server_name(&ParsedCertificate::try_from(presented.certificate)?, presented.name)?;
+    let (_, parsed) = X509Certificate::from_der(presented.certificate).map_err(|_| CertificateError::BadEncoding)?;
+    let now = i64::try_from(presented.now.as_secs()).unwrap_or(i64::MAX);
     if parsed.validity().not_after.timestamp() < now {
         return Err(CertificateError::Expired.into());
     }
@@ -106,19 +110,19 @@ fn verify_listed(shown: PresentedCertificate<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// A verifier by a judge.
+/// Adapts a [`TrustPolicy`] to rustls.
 #[derive(Debug)]
-struct JudgeVerifier<J> {
-    judge: J,
+struct PolicyVerifier<J> {
+    policy: J,
     provider: Arc<CryptoProvider>,
 }
 
-/// Believes whom the judge believes, if they hold the key of the certificate they show.
-pub fn judged(judge: impl Judge) -> Arc<dyn ServerCertVerifier> {
-    Arc::new(JudgeVerifier { judge, provider: provider() })
+/// Returns a verifier that accepts the certificates that `policy` trusts, if the server holds the private key.
+pub fn policy_verifier(policy: impl TrustPolicy) -> Arc<dyn ServerCertVerifier> {
+    Arc::new(PolicyVerifier { policy, provider: provider() })
 }
 
-impl<J: Judge> ServerCertVerifier for JudgeVerifier<J> {
+impl<J: TrustPolicy> ServerCertVerifier for PolicyVerifier<J> {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -127,7 +131,7 @@ impl<J: Judge> ServerCertVerifier for JudgeVerifier<J> {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.judge
+        self.policy
             .judge(PresentedCertificate { certificate, chain, name, ocsp, now })
             .map(|()| ServerCertVerified::assertion())
     }
@@ -162,7 +166,7 @@ mod tests {
     use super::*;
     use crate::key::generate;
 
-    /// As `openssl req -x509 -addext subjectAltName=DNS:registry.example` makes it.
+    /// Returns a certificate like that of `openssl req -x509 -addext subjectAltName=DNS:registry.example`.
     fn self_signed(edit: impl FnOnce(&mut CertificateParams)) -> CertifiedIssuer<'static, KeyPair> {
         let mut params = CertificateParams::new(["registry.example".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -170,9 +174,11 @@ mod tests {
         CertifiedIssuer::self_signed(params, generate().unwrap()).unwrap()
     }
 
-    fn verify(trusted: &[&CertificateDer<'static>], shown: &CertificateDer<'_>, name: &str) -> Result<(), Error> {
-        let verifier = trusting(trusted.iter().copied().cloned().collect());
-        verifier.verify_server_cert(shown, &[], &ServerName::try_from(name).unwrap(), &[], UnixTime::now()).map(drop)
+    fn verify(trusted: &[&CertificateDer<'static>], presented: &CertificateDer<'_>, name: &str) -> Result<(), Error> {
+        let verifier = verifier_trusting(trusted.iter().copied().cloned().collect());
+        verifier
+            .verify_server_cert(presented, &[], &ServerName::try_from(name).unwrap(), &[], UnixTime::now())
+            .map(drop)
     }
 
     #[test]
@@ -184,24 +190,24 @@ mod tests {
     }
 
     #[test]
-    fn dates_and_purpose_of_a_configured_certificate_count() {
+    fn validity_and_key_usage_of_a_configured_certificate_are_checked() {
         let check = |server: CertifiedIssuer<'static, KeyPair>, expected: CertificateError| {
             assert_eq!(verify(&[server.der()], server.der(), "registry.example"), Err(expected.into()));
         };
         let (past, future) = (rcgen::date_time_ymd(2001, 1, 1), rcgen::date_time_ymd(3001, 1, 1));
         check(self_signed(|params| params.not_after = past), CertificateError::Expired);
         check(self_signed(|params| params.not_before = future), CertificateError::NotValidYet);
-        let of_clients = self_signed(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]);
-        check(of_clients, CertificateError::InvalidPurpose);
+        let client_only = self_signed(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]);
+        check(client_only, CertificateError::InvalidPurpose);
     }
 
     #[test]
     fn a_certificate_signed_by_a_configured_ca_is_accepted() {
-        let authority = self_signed(|_| ());
+        let ca = self_signed(|_| ());
         let params = CertificateParams::new(["a.example".to_owned()]).unwrap();
-        let leaf = params.signed_by(&generate().unwrap(), &authority).unwrap();
-        assert_eq!(verify(&[authority.der()], leaf.der(), "a.example"), Ok(()));
-        let refusal = verify(&[], leaf.der(), "a.example").unwrap_err();
-        assert!(refusal.to_string().contains("ca-certificates"), "{refusal}");
+        let leaf = params.signed_by(&generate().unwrap(), &ca).unwrap();
+        assert_eq!(verify(&[ca.der()], leaf.der(), "a.example"), Ok(()));
+        let error = verify(&[], leaf.der(), "a.example").unwrap_err();
+        assert!(error.to_string().contains("ca-certificates"), "{error}");
     }
 }

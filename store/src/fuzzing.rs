@@ -10,10 +10,11 @@ use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 
 pub use crate::checkpoint::fuzzing::{checkpoint_block, checkpoint_meta};
 use crate::disk::DiskFile;
-use crate::raft::types::{SnapshotMeta, TypeConfig, Vote};
-use crate::raft::{Image, codec};
+use crate::protocol::codec;
+use crate::protocol::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::snapshot::file;
-pub use crate::wal::fuzzing::wal_segment;
+use crate::state::StateImage;
+use crate::wal;
 
 /// Bytes before a snapshot's first frame.
 const MAGIC_BYTES: usize = 8;
@@ -27,27 +28,33 @@ static SNAPSHOT_PREFIX: LazyLock<Vec<u8>> = LazyLock::new(|| {
         written.extend_from_slice(bytes);
         Ok(())
     };
-    file::write(&Image::default(), "c", &mut sink).expect("writing to memory cannot fail");
+    file::write(&StateImage::default(), "c", &mut sink).expect("writing to memory cannot fail");
     let length = written[MAGIC_BYTES..].first_chunk().copied().map(u32::from_le_bytes).expect("a first frame");
     written.truncate(MAGIC_BYTES + FRAME_HEADER_BYTES + length as usize);
     written
 });
 
-/// A Raft message of any type: log entries that decode survive a round trip.
+/// Writes the input's lines as log records and reads them back, then reads the input as a corrupt segment.
+pub fn wal_segment(bytes: &[u8]) {
+    wal::fuzzing::segment(bytes, |entry| drop(codec::decode_entry(entry)));
+}
+
+/// Decodes the input as every Raft message type, and checks that decoded log entries survive a round trip.
 pub fn raft_message(bytes: &Bytes) {
     if let Ok(append) = codec::decode_append(bytes.clone()) {
         let written = codec::encode_append(&append).expect("a decoded request encodes");
         let again = codec::decode_append(written).expect("an encoded request decodes");
         assert_eq!(again.entries, append.entries);
     }
-    drop(codec::decode_appended(bytes.clone()));
+    drop(codec::decode_append_response(bytes.clone()));
     drop(codec::decode_json::<VoteRequest<TypeConfig>>(bytes));
     drop(codec::decode_json::<VoteResponse<TypeConfig>>(bytes));
     drop(codec::decode_json::<TransferLeaderRequest<TypeConfig>>(bytes));
     drop(codec::decode_json::<(Vote, SnapshotMeta)>(bytes));
 }
 
-/// A snapshot file: first the input as it is, then as frames with valid checksums, each as long as the byte before it says.
+/// Reads the input as a snapshot file: first unchanged, then split into frames with valid checksums, where each frame's
+/// length is given by the byte before it.
 pub fn snapshot(bytes: &[u8]) {
     drop(file::read_any(&ReadOnlyFile(bytes)));
     let (mut contents, mut rest) = (SNAPSHOT_PREFIX.to_vec(), bytes);

@@ -1,4 +1,4 @@
-//! The replicated store: openraft, a write-ahead log of our own, a sled checkpoint, snapshots.
+//! The replicated store: openraft, a custom write-ahead log, a sled checkpoint, and snapshots.
 //!
 //! ```text
 //!  Store::txn ──► proposer ──(leader?)──► openraft ──► wal writer ──fdatasync──┐
@@ -9,56 +9,68 @@
 //!  Store::state ◄──────────────────────────────────────────────────────┘  └──► checkpoint (sled), snapshots
 //! ```
 //!
-//! A write is acknowledged when a majority has it on disk. `handle.rs` is where to start reading; `docs/store.md`
-//! describes the formats on disk and the invariants.
+//! A write is acknowledged once a majority has it on disk. Start reading at `api/handle.rs`;
+//! `docs/internals/store.md` describes the on-disk formats and the invariants.
+//!
+//! The modules, from the bottom up. Each uses only modules that are listed before it.
+//!
+//! - Basics: `error`, `member`, `status`, `tuning`, `runtime` (threads and the wall clock), `metrics`.
+//! - Storage: `disk`, `wal`, `protocol` (Raft's types and their encoding), `state` (the applied state), `watch`,
+//!   `snapshot`, `checkpoint`, `recovery` (reading the data directory at startup).
+//! - Consensus: `raft`, `archive` (backup and restore, which replays the log), `transport` (connections to peers).
+//! - Operations: `membership`, `requests` (writes and linearizable reads), `maintenance`, `peer_service`.
+//! - Interface: [`environment`], `config`, `api` ([`Store`], startup and shutdown).
 
-mod archive;
-mod checkpoint;
-mod clock;
-mod config;
-mod core;
-mod damage;
-mod disk;
-mod election;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod error;
+mod member;
+mod runtime;
+mod tuning;
+
+mod metrics;
+mod status;
+
+mod disk;
+
+mod wal;
+
+mod protocol;
+
+mod state;
+
+mod checkpoint;
+mod snapshot;
+mod watch;
+
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-mod gather;
-mod handle;
-mod hash_check;
-mod identity;
-mod instruments;
-mod leader_transfer;
-mod leadership;
-mod limits;
-mod maintenance;
-mod member;
-mod membership;
-mod network;
-mod observer;
-mod open;
-mod patience;
-mod propose;
 mod raft;
-mod reads;
 mod recovery;
-mod removal;
-mod running;
-mod session;
-mod slow;
-mod snapshot;
-mod space;
-mod status;
+
+mod archive;
+mod transport;
+
+pub mod environment;
+mod membership;
+
+mod config;
+mod requests;
+
+mod maintenance;
+mod peer_service;
+
+mod api;
+
+mod compat;
 #[cfg(test)]
 mod tests;
-mod wal;
-mod watch;
-mod watchdog;
-pub mod world;
-mod writes;
 
-/// Test doubles of the disk and the checkpoint, for the simulation and the tests on real processes.
+#[doc(hidden)]
+pub use compat::*;
+
+/// Fakes of the disk and the checkpoint, for the simulation and for tests with real processes.
 #[cfg(feature = "testing")]
 pub mod testing {
     pub use crate::checkpoint::MemoryCheckpoint;
@@ -66,16 +78,18 @@ pub mod testing {
     pub use crate::disk::memory::MemoryDisk;
 }
 
-pub use archive::{Rebuild, SavedState, Summary, Usage, inspect, recover, restore, verify};
-pub use config::{PeerTls, StoreConfig, Timing, TimingError, Tuning};
-pub use disk::{Disk, DiskFile, Lock, RealDisk};
+pub use api::Store;
+pub use archive::{KeyUsage, RebuildOptions, SavedState, StateSummary, inspect, recover, restore, verify};
+pub use config::StoreConfig;
+pub use disk::{DirLock, Disk, DiskFile, RealDisk};
+pub use environment::Environment;
 pub use error::StoreError;
-pub use handle::Store;
-pub use hash_check::{HashReport, MemberHash};
 pub use member::Member;
-pub use observer::{ApplyObserver, NoObserver};
-pub use slow::SlowLog;
+pub use metrics::SlowLog;
+pub use requests::{HashReport, MemberHash};
+pub use state::{ApplyObserver, NoObserver};
 pub use status::{Leadership, MemberStatus, StoreStatus};
+pub use transport::PeerTls;
+pub use tuning::{Timing, TimingError, Tuning};
 pub use watch::{Watch, WatchBatch, WatchError, WatchOptions};
-pub use world::World;
 pub use xebec_kv as kv;

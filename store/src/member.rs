@@ -1,13 +1,13 @@
-//! A member of the cluster, as all members know it.
+//! The identity and addresses of a cluster member.
 
 use serde::{Deserialize, Serialize};
 
-/// A master.
+/// A store member, which is a master.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Unique, never used twice.
+    /// Unique and never reused.
     pub id: u64,
-    /// For people.
+    /// Human-readable name.
     pub name: String,
     /// `host:port` for peers.
     pub peer_address: String,
@@ -15,10 +15,10 @@ pub struct Member {
     pub api_address: String,
 }
 
-/// What the Raft membership keeps for an id.
+/// The data that the Raft membership stores for each member ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemberNode {
-    /// For people.
+    /// Human-readable name.
     pub name: String,
     /// `host:port` for peers.
     pub peer_address: String,

@@ -1,80 +1,76 @@
-//! What a member knows of its cluster.
+//! A member's view of its cluster.
 
 use std::time::Duration;
 
 use crate::member::Member;
 
-/// Many heartbeats, and time for an election.
-const SILENCE: Duration = Duration::from_secs(2);
+/// Covers many heartbeats and an election.
+const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Who leads.
+/// The current leader and term, as this member knows them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The leader, if this member knows one.
+    /// The leader's ID, if known.
     pub leader: Option<u64>,
-    /// The term this member is in.
+    /// This member's current term.
     pub term: u64,
-    /// Whether this member leads. False again as soon as it has lost its majority.
+    /// Whether this member is the leader. Becomes false as soon as it loses its majority.
     pub is_leader: bool,
 }
 
 /// A member's view of itself and the others.
 #[derive(Clone, Debug)]
 pub struct StoreStatus {
-    /// The cluster.
     pub cluster_id: String,
-    /// This member.
+    /// This member's ID.
     pub node_id: u64,
-    /// Who leads.
     pub leadership: Leadership,
     /// The revision of [`crate::Store::state`].
     pub revision: u64,
     /// The oldest readable revision.
     pub compact_revision: u64,
-    /// The last entry in this member's log.
+    /// The index of the last entry in this member's log.
     pub last_log_index: u64,
-    /// The last entry applied here.
+    /// The index of the last entry that this member applied.
     pub applied_index: u64,
-    /// The last entry that the newest snapshot includes.
+    /// The index of the last entry in the newest snapshot.
     pub snapshot_index: u64,
-    /// The last entry that was dropped from the log.
+    /// The index of the last entry purged from the log.
     pub purged_index: u64,
-    /// All members, by id.
+    /// All members, ordered by ID.
     pub members: Vec<MemberStatus>,
-    /// The ids of the members as applied here, that is: without a change that is still under way.
+    /// The member IDs in the locally applied membership, which excludes a change in progress.
     pub committed_members: Vec<u64>,
-    /// How long ago a leader sent something here; `None`: never, since the start.
+    /// Time since the last message from a leader, or `None` if there has been none since startup.
     pub leader_heard: Option<Duration>,
-    /// Whether this member's disk is nearly full; on the leader, writes are refused then.
+    /// Whether this member's disk is nearly full. If it is the leader, writes are rejected.
     pub no_space: bool,
-    /// Whether this member knows that it was removed from its cluster, for good.
+    /// Whether this member knows that it was permanently removed from its cluster.
     pub removed: bool,
 }
 
 impl StoreStatus {
-    /// Whether somebody leads who shows it: [`Leadership::leader`] goes on naming one who has fallen silent until another is
-    /// elected, which a member that was removed or cut off never sees.
-    pub fn is_led(&self) -> bool {
-        self.leadership.is_leader || self.leader_heard.is_some_and(|ago| ago < SILENCE)
+    /// Whether this member is the leader or was recently contacted by one. [`Leadership::leader`] keeps naming an
+    /// unresponsive leader until another is elected, which a removed or partitioned member never observes.
+    pub fn has_live_leader(&self) -> bool {
+        self.leadership.is_leader || self.leader_heard.is_some_and(|ago| ago < LEADER_CONTACT_TIMEOUT)
     }
 
-    /// Whether this member votes.
-    pub fn votes(&self) -> bool {
+    /// Whether this member is a voter.
+    pub fn is_voter(&self) -> bool {
         self.members.iter().any(|member| member.member.id == self.node_id && member.voter)
     }
 }
 
-/// One member, as the answering one sees it.
+/// One member, as seen by the member that reports the status.
 #[derive(Clone, Debug)]
 pub struct MemberStatus {
-    /// Who it is.
     pub member: Member,
-    /// Whether it votes; else it learns.
+    /// Whether it is a voter rather than a learner.
     pub voter: bool,
-    /// Whether it leads.
     pub leader: bool,
-    /// On the leader: whether it has answered lately; elsewhere unknown.
+    /// Whether it has responded recently. Known only on the leader.
     pub reachable: Option<bool>,
-    /// On the leader: the last entry known to be on its disk.
+    /// The last entry known to be on its disk. Known only on the leader.
     pub matched_index: Option<u64>,
 }

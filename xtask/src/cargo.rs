@@ -1,52 +1,64 @@
-//! Steps that cargo does.
+//! Runs cargo commands as named, timed steps.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, ExitStatus};
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use xebec_integration_tests::artifacts::{without_this_package, workspace};
+use xebec_integration_tests::artifacts::{without_cargo_env, workspace};
 
-/// Runs one, with a heading and its time.
+/// Makes tests rewrite their expected output.
+pub(crate) const UPDATE_EXPECT: [(&str, &str); 1] = [("UPDATE_EXPECT", "1")];
+
+/// Runs a step, printing a heading and the elapsed time.
 pub(crate) fn step(name: &str, arguments: &[&str]) -> Result<()> {
     run(name, arguments, &[])
 }
 
-/// Runs tests that write what they expect.
-pub(crate) fn updating(name: &str, arguments: &[&str]) -> Result<()> {
-    run(name, arguments, &[("UPDATE_EXPECT", "1")])
+/// Runs a step with additional environment variables.
+pub(crate) fn step_with_env(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<()> {
+    run(name, arguments, environment)
 }
 
-/// Runs tests that take orders from the environment.
-pub(crate) fn ordered(name: &str, arguments: &[&str], orders: &[(&str, &str)]) -> Result<()> {
-    run(name, arguments, orders)
-}
-
-/// The documentation, every broken link an error.
+/// Builds the documentation, treating broken links as errors.
 pub(crate) fn documentation() -> Result<()> {
     run("documentation", &["doc", "--workspace", "--no-deps", "--quiet"], &[("RUSTDOCFLAGS", "-D warnings")])
 }
 
-/// Runs tests that take orders beside another step. Their lines stay whole and as they are, since people and programs look there for
-/// what ran. Says how many tests passed; those that fail are told once more in the error, which is what people see of a long run.
-pub(crate) fn beside(name: &str, arguments: &[&str], orders: &[(&str, &str)]) -> Result<usize> {
-    let mut outcomes = Outcomes::default();
+/// Runs tests with additional environment variables, concurrently with another step. Output is forwarded in whole,
+/// unmodified lines, because people and tools search it for what ran. Returns the number of passed tests. Failures are
+/// repeated in the error, which is often all that is read of a long run.
+pub(crate) fn concurrent_test_step(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<usize> {
+    run_tests(name, arguments, environment).map(|summary| summary.passed)
+}
+
+/// Like [`concurrent_test_step`], for arguments that select tests by name. Fails if no test ran, because cargo reports
+/// success when a filter matches nothing, for example after a test was renamed.
+pub(crate) fn filtered_test_step(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<usize> {
+    let summary = run_tests(name, arguments, environment)?;
+    ensure!(summary.any_passed, "{name} failed: no test matches `cargo {}`", arguments.join(" "));
+    Ok(summary.passed)
+}
+
+fn run_tests(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<TestSummary> {
+    let mut outcomes = TestSummary::default();
     let result = timed(name, arguments, |mut cargo| {
-        let (said, writer) = std::io::pipe().context("make a pipe")?;
-        cargo.envs(orders.iter().copied());
+        let (output, writer) = std::io::pipe().context("create a pipe")?;
+        cargo.envs(environment.iter().copied());
         cargo.stdout(writer.try_clone().context("duplicate the pipe")?).stderr(writer);
         let mut child = cargo.spawn().context("start cargo")?;
-        // The pipe ends when nobody can write any more.
+        // Drop this copy of the write ends; the pipe reaches EOF only when all are closed.
         drop(cargo);
-        for line in BufReader::new(said).split(b'\n') {
-            let line = line.context("read what cargo says")?;
+        for line in BufReader::new(output).split(b'\n') {
+            let line = line.context("read cargo's output")?;
             let line = String::from_utf8_lossy(&line);
-            writeln!(std::io::stdout(), "{line}").context("pass on what cargo says")?;
-            outcomes.take(&line);
+            writeln!(std::io::stdout(), "{line}").context("forward cargo's output")?;
+            outcomes.parse_line(&line);
         }
         child.wait().context("wait for cargo")
     });
-    result.map(|()| outcomes.passed).map_err(|error| anyhow!("{error:#}{}", outcomes.failures()))
+    result.map_err(|error| anyhow!("{error:#}{}", outcomes.failures()))?;
+    Ok(outcomes)
 }
 
 fn run(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<()> {
@@ -57,38 +69,42 @@ fn timed(name: &str, arguments: &[&str], run: impl FnOnce(Command) -> Result<Exi
     eprintln!("── {name}: cargo {}", arguments.join(" "));
     let started = Instant::now();
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    without_this_package(&mut cargo).args(arguments).current_dir(workspace());
+    without_cargo_env(&mut cargo).args(arguments).current_dir(workspace());
     let status = run(cargo)?;
-    ensure!(status.success(), "{name} failed ({status}); `cargo {}` repeats it", arguments.join(" "));
-    eprintln!("── {name}: good, {:.0} s", started.elapsed().as_secs_f64());
+    ensure!(status.success(), "{name} failed ({status}); rerun it with `cargo {}`", arguments.join(" "));
+    eprintln!("── {name}: ok, {:.0} s", started.elapsed().as_secs_f64());
     Ok(())
 }
 
-/// What tests say of themselves: how many passed, and all about those that failed.
+/// A summary of test output: the number of passed tests and the output of failed ones.
 #[derive(Default)]
-struct Outcomes {
+struct TestSummary {
     passed: usize,
+    /// Whether a test binary's final line counts a passed test. With `--nocapture`, a test's output splits its
+    /// `test … ok` line, so `passed` misses it.
+    any_passed: bool,
     lines: Vec<String>,
-    is_inside: bool,
+    in_failure: bool,
 }
 
-impl Outcomes {
-    /// How many lines are repeated at most, from the last one back: a test's last words say most.
-    const BOUND: usize = 150;
+impl TestSummary {
+    /// Maximum number of lines to repeat. The last lines are kept, because they are the most informative.
+    const MAX_LINES: usize = 150;
 
-    fn take(&mut self, line: &str) {
+    fn parse_line(&mut self, line: &str) {
         self.passed += usize::from(line.starts_with("test ") && line.contains("... ok"));
-        self.is_inside = match line.strip_prefix("test ") {
+        self.any_passed |= line.strip_prefix("test result: ok. ").is_some_and(|counts| !counts.starts_with("0 "));
+        self.in_failure = match line.strip_prefix("test ") {
             Some(outcome) => outcome.contains("... FAILED"),
-            None => self.is_inside || line == "failures:",
+            None => self.in_failure || line == "failures:",
         };
-        if self.is_inside {
+        if self.in_failure {
             self.lines.push(line.to_owned());
         }
     }
 
     fn failures(&self) -> String {
-        let last = &self.lines[self.lines.len().saturating_sub(Self::BOUND)..];
+        let last = &self.lines[self.lines.len().saturating_sub(Self::MAX_LINES)..];
         last.iter().map(|line| format!("\n{line}")).collect()
     }
 }
@@ -97,41 +113,49 @@ impl Outcomes {
 mod tests {
     use super::*;
 
-    fn outcomes(said: &str) -> Outcomes {
-        let mut outcomes = Outcomes::default();
-        said.lines().for_each(|line| outcomes.take(line));
+    fn outcomes(output: &str) -> TestSummary {
+        let mut outcomes = TestSummary::default();
+        output.lines().for_each(|line| outcomes.parse_line(line));
         outcomes
     }
 
-    fn told_of(said: &str) -> String {
-        outcomes(said).failures()
+    fn failures_of(output: &str) -> String {
+        outcomes(output).failures()
     }
 
     #[test]
-    fn all_that_passed_are_counted() {
+    fn passed_tests_are_counted() {
         assert_eq!(outcomes("running 3 tests\ntest a ... ok\ntest b ... FAILED\ntest c ... ok (1.0 s)").passed, 2);
     }
 
     #[test]
+    fn filter_that_matches_no_test_is_detected() {
+        let none = "running 0 tests\n\ntest result: ok. 0 passed; 0 failed; 0 ignored; 9 filtered out\n";
+        let uncaptured = "running 1 test\ntest a ... output\nok\n\ntest result: ok. 1 passed; 0 failed\n";
+        assert!(!outcomes(none).any_passed);
+        assert!(outcomes(&format!("{none}{uncaptured}{none}")).any_passed);
+    }
+
+    #[test]
     fn failed_scenarios_are_repeated_with_their_reasons() {
-        let said = "test a ... ok (1.0 s)\ntest b ... FAILED (2.0 s)\n  too late\ntest c ... ok (1.0 s)\nthe logs";
-        assert_eq!(told_of(said), "\ntest b ... FAILED (2.0 s)\n  too late");
+        let output = "test a ... ok (1.0 s)\ntest b ... FAILED (2.0 s)\n  too late\ntest c ... ok (1.0 s)\nthe logs";
+        assert_eq!(failures_of(output), "\ntest b ... FAILED (2.0 s)\n  too late");
     }
 
     #[test]
     fn failures_are_repeated_and_nothing_else_is() {
         let good = "running 1 test\ntest a ... ok\n\ntest result: ok. 1 passed\n";
         let bad = "test b ... FAILED\n\nfailures:\n\n---- b stdout ----\ntoo late\n\nfailures:\n    b\n\ntest result: FAILED.";
-        assert_eq!(told_of(good), "");
+        assert_eq!(failures_of(good), "");
         let expected = "\ntest b ... FAILED\n\nfailures:\n\n---- b stdout ----\ntoo late\n\nfailures:\n    b\n";
-        assert_eq!(told_of(&format!("{good}{bad}\n{good}")), expected);
+        assert_eq!(failures_of(&format!("{good}{bad}\n{good}")), expected);
     }
 
     #[test]
-    fn of_many_lines_the_last_are_repeated() {
+    fn long_failure_output_keeps_the_last_lines() {
         let lines: Vec<String> = (0..1000).map(|line| line.to_string()).collect();
-        let told = told_of(&format!("failures:\n{}", lines.join("\n")));
-        assert_eq!(told.lines().count(), Outcomes::BOUND + 1);
-        assert!(told.ends_with("\n999"));
+        let failures = failures_of(&format!("failures:\n{}", lines.join("\n")));
+        assert_eq!(failures.lines().count(), TestSummary::MAX_LINES + 1);
+        assert!(failures.ends_with("\n999"));
     }
 }

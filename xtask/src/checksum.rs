@@ -1,4 +1,4 @@
-//! Checksums as `sha256sum` writes them.
+//! Checksums in the hex format of `sha256sum`.
 
 use sha2::{Digest, Sha256};
 

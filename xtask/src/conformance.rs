@@ -1,4 +1,4 @@
-//! `cargo xtask conformance`: Kubernetes' own tests on a cluster of this machine, and the table of how they stand.
+//! `cargo xtask conformance`: runs the Kubernetes e2e tests against a local cluster and updates the results table.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -6,93 +6,97 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use xebec_integration_tests::artifacts::workspace;
-use xebec_integration_tests::conformance::gateways::Suite;
-use xebec_integration_tests::conformance::{self, Outcome, Programs, SpecState, Table, TestSelection};
+use xebec_integration_tests::conformance::gateways::GatewaySuite;
+use xebec_integration_tests::conformance::{self, Outcome, SpecState, Table, TestBinaries, TestSelection};
 
 use crate::setup;
 use crate::up::progress::Progress;
 use crate::up::signals::Signals;
 
-/// How they stand, a line a test.
-const TABLE: &str = "docs/compatibility/conformance.tsv";
-/// The same for Kubernetes' other tests.
-const BEYOND: &str = "docs/compatibility/beyond.tsv";
-/// Of those, the areas that are run.
-const AREAS: &str = r"\[sig-(api-machinery|apps|auth|cli|instrumentation|network|node|storage)\]";
-/// And what is left out of them.
-const OTHERS: [&str; 5] = [
-    // What takes long, needs the cluster alone, or a feature that is off by default. Of features, DynamicResourceAllocation is on.
+/// Results of the conformance tests, one line per test.
+const CONFORMANCE_TABLE: &str = "docs/compatibility/conformance.tsv";
+/// Results of the Kubernetes e2e tests that are not conformance tests.
+const NON_CONFORMANCE_TABLE: &str = "docs/compatibility/beyond.tsv";
+/// The SIGs whose non-conformance tests are run.
+const SIGS: &str = r"\[sig-(api-machinery|apps|auth|cli|instrumentation|network|node|storage)\]";
+/// Patterns of the non-conformance tests to skip.
+const SKIPPED: [&str; 5] = [
+    // Tests that are slow, need the cluster to themselves, or need a feature that is off by default.
+    // DynamicResourceAllocation is on.
     r"\[(Slow|Serial|Disruptive|Flaky|Alpha|Beta)\]|\[Feature:([^D]|D[^y])|with v1beta. API",
-    // What needs a cloud, or the internet.
+    // Tests that need a cloud provider or internet access.
     "LoadBalancers|should provide Internet|Dynamic Provisioning",
-    // What needs a shell on the node, or a process that is called kubelet.
+    // Tests that need a shell on the node or a process named kubelet.
     "SSH|Mount propagation|PersistentVolumes-|Flexvolumes",
-    // Drivers and servers whose images are not made here: all but emptydir and hostPath.
+    // Drivers and servers whose images are not built here: all except emptydir and hostPath.
     r"CSI (Mock|Volumes)|PersistentVolumes NFS|\[Driver: ([^eh]|hostPathSymlink)",
-    // These two have no claims, and their tests would skip themselves.
+    // These two drivers do not support claims, so these tests would skip themselves.
     r"\[Testpattern: (Dynamic PV|Pre-provisioned PV|Generic Ephemeral)",
 ];
-/// A quick test of each area, a line each.
-const QUICK: &str = "docs/compatibility/conformance-quick.txt";
+/// The quick subset, which covers every SIG. One test per line.
+const QUICK_LIST: &str = "docs/compatibility/conformance-quick.txt";
 /// The time limit of the quick tests, including the start of their cluster.
 const QUICK_LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Only tests whose name matches this regular expression; may come several times
+    /// Run only tests whose name matches this regular expression; can be repeated
     #[arg(long, value_name = "WORD")]
     focus: Vec<String>,
-    /// Not those whose name matches this
+    /// Skip tests whose name matches this regular expression
     #[arg(long, value_name = "WORD")]
     skip: Vec<String>,
-    /// Only the tests that this file names, a line each; lines of the table will do
+    /// Run only the tests listed in this file, one per line; lines from the results table are accepted
     #[arg(long, value_name = "FILE", conflicts_with = "focus")]
     list: Option<PathBuf>,
-    /// Only a quick test of each area, on a program that is quick to build; the table stays as it is
+    /// Run a quick subset that covers every SIG, on a binary that builds quickly; do not update the results table
     #[arg(long, conflicts_with_all = ["focus", "skip", "list"])]
     quick: bool,
-    /// Kubernetes' other tests: those that need nothing special, or those that `--focus` or `--list` names
+    /// Run non-conformance e2e tests: those without special requirements, or those selected by `--focus` or `--list`
     #[arg(long, conflicts_with = "quick")]
     beyond: bool,
-    /// How many tests run at a time
+    /// Number of tests to run in parallel
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u8).range(1..))]
     procs: u8,
-    /// The Gateway API's own tests instead of Kubernetes'; these have no table
+    /// Run the Gateway API conformance tests instead; they have no results table
     #[arg(long, conflicts_with_all = ["skip", "list", "quick", "beyond", "procs"])]
     gateways: bool,
-    /// This program instead of one that is built
+    /// Use this xebec binary instead of building one
     #[arg(long, value_name = "FILE")]
     xebec: Option<PathBuf>,
-    /// Do not ask before packages are installed
+    /// Install packages without prompting
     #[arg(long)]
     yes: bool,
 }
 
-/// Builds, starts a cluster, runs the tests, and says what got better and what worse. A test that passed and does not is an error.
+/// Builds everything, starts a cluster, runs the tests, and reports improvements and regressions. A regression is an
+/// error.
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
-    let wanted = wanted(options)?;
-    let programs = if options.quick { Programs::build_for_quick_tests } else { Programs::build };
+    let selection = test_selection(options)?;
+    let programs = if options.quick { TestBinaries::build_for_quick_tests } else { TestBinaries::build };
     setup::run(options.yes)?;
-    setup::install(&setup::TOOLS, options.yes)?;
+    setup::install(&setup::E2E_TOOLS, options.yes)?;
     let progress = Progress::start();
-    progress.step("building the tests, and what their pods run; the first time takes long");
-    let say = |what: &str| progress.step(what);
+    progress.step("building the tests and the workloads of their pods; the first build is slow");
+    let report = |message: &str| progress.step(message);
     if options.gateways {
-        let (suite, xebec) = (Suite::build()?, xebec(options)?);
+        let (suite, xebec) = (GatewaySuite::build()?, xebec(options)?);
         let _signals = Signals::catch()?;
-        return suite.on_a_cluster(xebec, &options.focus, &say);
+        return suite.run_on_new_cluster(xebec, &options.focus, &report);
     }
     let (programs, xebec) = (programs()?, xebec(options)?);
     let _signals = Signals::catch()?;
     let started = Instant::now();
-    let outcomes = conformance::on_a_cluster(&programs, xebec, &wanted, &say)?;
+    let outcomes = conformance::run_on_new_cluster(&programs, xebec, &selection, &report)?;
     let took = started.elapsed();
-    eprintln!("the tests and their cluster took {}", minutes(took));
+    eprintln!("the tests and their cluster took {}", format_duration(took));
     match (options.quick, options.beyond) {
-        (true, _) => all_passed(&names(&workspace().join(QUICK))?, &outcomes).and_then(|()| in_time(took)),
-        (false, true) => settle(BEYOND, &outcomes),
-        (false, false) => settle(TABLE, &outcomes),
+        (true, _) => {
+            all_passed(&names(&workspace().join(QUICK_LIST))?, &outcomes).and_then(|()| check_time_limit(took))
+        }
+        (false, true) => update_table(NON_CONFORMANCE_TABLE, &outcomes),
+        (false, false) => update_table(CONFORMANCE_TABLE, &outcomes),
     }
 }
 
@@ -100,64 +104,65 @@ fn xebec(options: &Options) -> Result<PathBuf> {
     crate::xebec(options.xebec.as_deref(), crate::profile(!options.quick))
 }
 
-fn wanted(options: &Options) -> Result<TestSelection> {
-    let list = if options.quick { Some(workspace().join(QUICK)) } else { options.list.clone() };
+fn test_selection(options: &Options) -> Result<TestSelection> {
+    let list = if options.quick { Some(workspace().join(QUICK_LIST)) } else { options.list.clone() };
     let focus = match list {
-        Some(list) => names(&list)?.iter().map(|name| conformance::exactly(name)).collect(),
+        Some(list) => names(&list)?.iter().map(|name| conformance::exact_name_regex(name)).collect(),
         None => options.focus.clone(),
     };
-    let mut wanted = TestSelection { focus, skip: options.skip.clone(), beyond: options.beyond, procs: options.procs };
-    if wanted.beyond && wanted.focus.is_empty() {
-        wanted.focus.push(AREAS.to_owned());
-        wanted.skip.extend(OTHERS.map(str::to_owned));
+    let mut selection =
+        TestSelection { focus, skip: options.skip.clone(), beyond: options.beyond, procs: options.procs };
+    if selection.beyond && selection.focus.is_empty() {
+        selection.focus.push(SIGS.to_owned());
+        selection.skip.extend(SKIPPED.map(str::to_owned));
     }
-    Ok(wanted)
+    Ok(selection)
 }
 
-/// The tests that a file names.
+/// Returns the test names listed in a file.
 fn names(list: &Path) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(list).with_context(|| format!("read {}", list.display()))?;
     let names = text.lines().filter_map(|line| line.split('\t').next()).map(str::trim);
     let names: Vec<String> = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    ensure!(!names.is_empty(), "{} names no test", list.display());
+    ensure!(!names.is_empty(), "{} lists no tests", list.display());
     Ok(names)
 }
 
-/// Whether all of these have run and passed. Names those that have not, each with the first line of why.
+/// Checks that all named tests ran and passed. The error lists the others, each with the first line of its failure.
 fn all_passed(names: &[String], outcomes: &[Outcome]) -> Result<()> {
-    ensure!(!names.is_empty(), "no test has such a name");
-    let trouble = |name: &String| match outcomes.iter().find(|outcome| outcome.name == *name) {
+    ensure!(!names.is_empty(), "no test matches the selection");
+    let failure = |name: &String| match outcomes.iter().find(|outcome| outcome.name == *name) {
         Some(outcome) if outcome.state == SpecState::Passed => None,
         Some(outcome) => Some(format!("{name}\n        {}", outcome.reason)),
         None => Some(format!("{name}\n        there is no such test")),
     };
-    let troubles: Vec<String> = names.iter().filter_map(trouble).collect();
-    let (count, all) = (troubles.len(), names.len());
-    ensure!(troubles.is_empty(), "{count} of {all} tests did not pass:\n  {}", troubles.join("\n  "));
-    eprintln!("all {all} passed");
+    let failures: Vec<String> = names.iter().filter_map(failure).collect();
+    let (count, total) = (failures.len(), names.len());
+    ensure!(failures.is_empty(), "{count} of {total} tests did not pass:\n  {}", failures.join("\n  "));
+    eprintln!("all {total} passed");
     Ok(())
 }
 
-fn minutes(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     format!("{} min {} s", time.as_secs() / 60, time.as_secs() % 60)
 }
 
-/// Whether the quick tests are quick.
-fn in_time(took: Duration) -> Result<()> {
-    let (took_text, limit) = (minutes(took), minutes(QUICK_LIMIT));
+/// Checks that the quick tests finished within their time limit.
+fn check_time_limit(took: Duration) -> Result<()> {
+    let (took_text, limit) = (format_duration(took), format_duration(QUICK_LIMIT));
     ensure!(
         took <= QUICK_LIMIT,
-        "the quick tests took {took_text}, and may take {limit}: take slow ones out of {QUICK}"
+        "the quick tests took {took_text}, but the limit is {limit}: remove slow tests from {QUICK_LIST}"
     );
     Ok(())
 }
 
-/// Takes the outcomes into a table.
-fn settle(file: &str, outcomes: &[Outcome]) -> Result<()> {
-    ensure!(!outcomes.is_empty(), "no test has such a name");
+/// Merges the outcomes into the results table, and fails on regressions.
+fn update_table(file: &str, outcomes: &[Outcome]) -> Result<()> {
+    ensure!(!outcomes.is_empty(), "no test matches the selection");
     let path = workspace().join(file);
     let mut table = Table::read(&path)?;
-    let taken = table.take(outcomes);
+    let changes = table.merge(outcomes);
     table.write(&path)?;
     for outcome in outcomes.iter().filter(|outcome| outcome.state != SpecState::Passed) {
         eprintln!("{:?}: {}\n        {}", outcome.state, outcome.name, outcome.reason);
@@ -166,12 +171,12 @@ fn settle(file: &str, outcomes: &[Outcome]) -> Result<()> {
     eprintln!(
         "{passed} of {} passed, {} of them for the first time. In {file}: {} passed, {} failed.",
         outcomes.len(),
-        taken.better.len(),
+        changes.better.len(),
         table.count(SpecState::Passed),
         table.count(SpecState::Failed),
     );
-    let worse: Vec<&str> = taken.worse.iter().map(|(name, _)| name.as_str()).collect();
-    ensure!(worse.is_empty(), "{} passed before and did not now:\n  {}", worse.len(), worse.join("\n  "));
+    let worse: Vec<&str> = changes.worse.iter().map(|(name, _)| name.as_str()).collect();
+    ensure!(worse.is_empty(), "{} tests that passed before did not pass:\n  {}", worse.len(), worse.join("\n  "));
     Ok(())
 }
 
@@ -184,9 +189,9 @@ mod tests {
     }
 
     #[test]
-    fn the_quick_tests_are_of_every_sig_and_are_known_to_pass() {
+    fn quick_tests_cover_every_sig_and_are_known_to_pass() {
         let read = |file: &str| std::fs::read_to_string(workspace().join(file)).unwrap();
-        let (quick, table) = (read(QUICK), read(TABLE));
+        let (quick, table) = (read(QUICK_LIST), read(CONFORMANCE_TABLE));
         let sig = |line: &str| line.split(' ').next().unwrap().to_owned();
         let sigs = |lines: &str| lines.lines().map(sig).collect::<std::collections::BTreeSet<String>>();
         let is_known = |name: &str| table.lines().any(|line| line.starts_with(&format!("{name}\tpassed\t")));
@@ -197,18 +202,18 @@ mod tests {
 
     #[test]
     fn quick_tests_that_take_too_long_are_an_error() {
-        assert!(in_time(Duration::from_secs(600)).is_ok());
-        let told = in_time(Duration::from_secs(665)).unwrap_err().to_string();
-        assert!(told.starts_with("the quick tests took 11 min 5 s, and may take 10 min 0 s"), "{told}");
+        assert!(check_time_limit(Duration::from_secs(600)).is_ok());
+        let message = check_time_limit(Duration::from_secs(665)).unwrap_err().to_string();
+        assert!(message.starts_with("the quick tests took 11 min 5 s, but the limit is 10 min 0 s"), "{message}");
     }
 
     #[test]
     fn each_test_that_did_not_pass_is_named_with_its_reason() {
         let names = ["a", "b", "c"].map(str::to_owned);
         let mut outcomes = vec![outcome("a", SpecState::Passed, ""), outcome("b", SpecState::Failed, "too late")];
-        let told = all_passed(&names, &outcomes).unwrap_err().to_string();
+        let message = all_passed(&names, &outcomes).unwrap_err().to_string();
         let expected = "2 of 3 tests did not pass:\n  b\n        too late\n  c\n        there is no such test";
-        assert_eq!(told, expected);
+        assert_eq!(message, expected);
         outcomes[1].state = SpecState::Passed;
         outcomes.push(outcome("c", SpecState::Passed, ""));
         assert!(all_passed(&names, &outcomes).is_ok());

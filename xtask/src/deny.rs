@@ -11,7 +11,7 @@ use crate::cargo;
 
 const VERSION: &str = "0.19.0";
 
-/// Installs cargo-deny into `target/deny` on first use.
+/// Runs cargo-deny, installing it into `target/deny` on first use.
 pub(crate) fn run() -> Result<()> {
     let root = workspace().join("target/deny").join(VERSION);
     let binary = root.join("bin/cargo-deny");
@@ -28,7 +28,7 @@ pub(crate) fn run() -> Result<()> {
     Ok(())
 }
 
-/// conda-forge's build is there in seconds, while compiling takes minutes.
+/// Prefers conda-forge's build, which installs in seconds; compiling takes minutes.
 fn install(root: &Path) -> Result<()> {
     let root = root.display().to_string();
     if command::is_installed("micromamba") {

@@ -1,21 +1,22 @@
-//! `cargo xtask fuzz`, which `cargo xtask verify --fuzz` ends with: every fuzz target for a minute.
+//! `cargo xtask fuzz`, also the last step of `cargo xtask verify --fuzz`: runs every fuzz target for a minute.
 //!
-//! Fuzzing needs a nightly compiler and cargo-fuzz. They are installed when they are missing, and only when somebody asks for fuzzing.
+//! Fuzzing needs a nightly compiler and cargo-fuzz. They are installed if missing, and only when fuzzing is requested.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 use xebec_integration_tests::artifacts::workspace;
 
-/// For each target, unless somebody wants it otherwise.
-pub(crate) const SECONDS: u32 = 60;
-/// A target that needs more has a bug of its own.
-const MEGABYTES: u32 = 2_048;
-/// An input that takes longer, with all the checks that fuzzing adds, would hold a thread of a master.
-const SLOW: u32 = 10;
-/// One good object of each kind, parted as YAML documents are.
-const OBJECTS: &str = "api/tests/api/kinds.yaml";
-/// Targets that find little unless they begin with objects.
+/// Default fuzzing time per target.
+pub(crate) const DEFAULT_SECONDS: u32 = 60;
+/// Memory limit. A target that exceeds it has a bug.
+const RSS_LIMIT_MB: u32 = 2_048;
+/// Time limit per input. An input that takes longer, even allowing for fuzzing instrumentation, would block a thread on
+/// a master.
+const INPUT_TIMEOUT_SECONDS: u32 = 10;
+/// One valid object of each kind, as a multi-document YAML file.
+const OBJECTS: &str = "api/kinds/tests/kinds/kinds.yaml";
+/// Targets that find little unless their corpus is seeded with valid objects.
 const SEEDED: [&str; 2] = ["objects", "yaml"];
 /// Overrides of the release profile, which `cargo fuzz` builds with: a shorter build, and symbols for crash reports.
 const PROFILE: [(&str, &str); 3] = [
@@ -26,34 +27,35 @@ const PROFILE: [(&str, &str); 3] = [
 /// Separate from `target/`, so that instrumented builds and release builds do not invalidate each other.
 const TARGET_DIR: &str = "fuzz/target";
 
-/// Runs these targets, or all; the first input that breaks one is left in `fuzz/artifacts`, and what was found is kept in `fuzz/corpus`.
+/// Runs the given targets, or all if none is given. The first failing input is saved in `fuzz/artifacts`, and the
+/// corpus in `fuzz/corpus`.
 pub(crate) fn run(wanted: &[String], seconds: u32) -> Result<()> {
     install()?;
     seed()?;
     let listed = output(&["run", "nightly", "cargo", "fuzz", "list"])?;
-    let there: Vec<&str> = listed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    ensure!(!there.is_empty(), "there is no fuzz target");
-    if let Some(unknown) = wanted.iter().find(|name| !there.contains(&name.as_str())) {
-        bail!("there is no fuzz target {unknown}; there are {}", there.join(", "));
+    let available: Vec<&str> = listed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    ensure!(!available.is_empty(), "no fuzz targets found");
+    if let Some(unknown) = wanted.iter().find(|name| !available.contains(&name.as_str())) {
+        bail!("unknown fuzz target {unknown}; available targets: {}", available.join(", "));
     }
-    for target in there.into_iter().filter(|name| wanted.is_empty() || wanted.iter().any(|wanted| wanted == name)) {
+    for target in available.into_iter().filter(|name| wanted.is_empty() || wanted.iter().any(|wanted| wanted == name)) {
         eprintln!("── fuzz {target}: {seconds} s");
-        let bounds = [("max_total_time", seconds), ("rss_limit_mb", MEGABYTES), ("timeout", SLOW)]
-            .map(|(name, of)| format!("-{name}={of}"));
+        let limits = [("max_total_time", seconds), ("rss_limit_mb", RSS_LIMIT_MB), ("timeout", INPUT_TIMEOUT_SECONDS)]
+            .map(|(name, value)| format!("-{name}={value}"));
         let mut arguments = vec!["run", "nightly", "cargo", "fuzz", "run", "--target-dir", TARGET_DIR, target, "--"];
-        arguments.extend(bounds.iter().map(String::as_str));
+        arguments.extend(limits.iter().map(String::as_str));
         rustup(&arguments, &PROFILE)
-            .with_context(|| format!("fuzz {target}; fuzz/artifacts/{target} holds the input"))?;
+            .with_context(|| format!("fuzz {target}; the failing input is in fuzz/artifacts/{target}"))?;
     }
     Ok(())
 }
 
-/// Gives targets something to begin with. What they have found since stays.
+/// Adds seed inputs to the corpora. Existing inputs are preserved.
 fn seed() -> Result<()> {
     let objects = std::fs::read_to_string(workspace().join(OBJECTS)).with_context(|| format!("read {OBJECTS}"))?;
     for target in SEEDED {
         let corpus = workspace().join("fuzz/corpus").join(target);
-        std::fs::create_dir_all(&corpus).with_context(|| format!("make {}", corpus.display()))?;
+        std::fs::create_dir_all(&corpus).with_context(|| format!("create {}", corpus.display()))?;
         for (index, object) in objects.split("\n---\n").enumerate() {
             let file = corpus.join(format!("seed-{index}"));
             std::fs::write(&file, object).with_context(|| format!("write {}", file.display()))?;
@@ -72,7 +74,7 @@ fn install() -> Result<()> {
     Ok(())
 }
 
-/// What this process was started with must not choose the compiler for what it starts.
+/// Builds a rustup command without the inherited variables that would override its choice of compiler.
 fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new("rustup");
     command.args(arguments).current_dir(workspace());

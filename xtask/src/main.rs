@@ -1,30 +1,36 @@
-//! `cargo xtask`: what a developer does, as commands with names.
+//! `cargo xtask`: development tasks as named commands.
 //!
-//! It depends on nothing of the product, so it builds in seconds and works while the product does not compile.
+//! It depends on no product crate, so it builds in seconds and works even when the product does not compile.
 
-mod bench;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod cargo;
 mod checksum;
 mod codegen;
+mod fuzz;
+mod setup;
+mod tests;
+mod tidy;
+mod up;
+
+mod bench;
+mod book;
+mod churn;
 mod compatibility;
 mod conformance;
 mod deny;
-#[cfg(test)]
-mod documented;
 mod endurance;
-mod fuzz;
 mod package;
 mod programs;
-mod release_check;
 mod runtimes;
-mod setup;
 mod sim;
-mod tests;
-mod tidy;
-mod turnover;
-mod up;
 mod upgrade;
+
+mod release_check;
 mod vm;
+
+#[cfg(test)]
+mod documented_commands;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -34,7 +40,7 @@ use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 use xebec_integration_tests::{artifacts, wait};
 
-/// What a developer does.
+/// Development tasks for Xebec.
 #[derive(Parser)]
 #[command(name = "cargo xtask", disable_help_subcommand = true)]
 struct Arguments {
@@ -44,94 +50,100 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Install what is needed from Debian's packages, and build the clients of the scenarios; asks first, unless CI=true or --yes
+    /// Install the required Debian packages and build the clients used by the scenarios; prompts first, unless CI=true
+    /// or --yes
     Setup {
-        /// Do not ask
+        /// Install packages without prompting
         #[arg(long)]
         yes: bool,
     },
-    /// Start a whole cluster on this machine, open the sample shop in it, and stay until Ctrl-C
+    /// Start a local cluster, deploy the sample shop, and run until Ctrl-C
     Up {
-        /// Do not ask before packages are installed
+        /// Install packages without prompting
         #[arg(long)]
         yes: bool,
-        /// Build for speed; takes longer
+        /// Use an optimized build, which takes longer to compile
         #[arg(long)]
         release: bool,
-        /// Stop again as soon as the shop has answered
+        /// Stop as soon as the shop has responded
         #[arg(long)]
         once: bool,
     },
-    /// Remove everything that a killed `up` or test run left
+    /// Clean up everything left behind by a killed `up` or test run
     Down,
-    /// Set up, then verify with Debian's containerd and runc
+    /// Run setup, then verify with Debian's containerd and runc
     Test {
-        /// Do not ask before packages are installed
+        /// Install packages without prompting
         #[arg(long)]
         yes: bool,
     },
-    /// Change nothing, check everything: format, tidy, licences, lints, documentation, tests, the scenarios on a whole cluster, and pods on other
-    /// runtimes
+    /// Run all checks without changing files: format, tidy, licences, lints, documentation, tests, cluster scenarios,
+    /// and pod tests on other runtimes
     Verify {
-        /// Fail if crun or a later containerd cannot be had
+        /// Fail if crun or a newer containerd is unavailable
         #[arg(long)]
         runtimes: bool,
-        /// Run no pods on these
+        /// Skip the pod tests on other runtimes
         #[arg(long, conflicts_with = "runtimes")]
         no_runtimes: bool,
-        /// Then fuzz every decoder for a minute
+        /// Also fuzz every decoder for a minute
         #[arg(long)]
         fuzz: bool,
     },
-    /// Run the tests of pods on crun, and on containerd 1.7 and 2, which are built
+    /// Run the pod tests on crun and on containerd 1.7 and 2, which are built from source
     Runtimes(runtimes::Options),
-    /// Fuzz every decoder for a minute; installs cargo-fuzz and a nightly compiler when they are missing
+    /// Fuzz every decoder for a minute; installs cargo-fuzz and a nightly compiler if they are missing
     Fuzz {
-        /// Only these targets
+        /// Fuzz only these targets
         targets: Vec<String>,
-        /// Seconds for each target
-        #[arg(long, default_value_t = fuzz::SECONDS)]
+        /// Seconds to fuzz each target
+        #[arg(long, default_value_t = fuzz::DEFAULT_SECONDS)]
         seconds: u32,
     },
-    /// Format, and apply what clippy can mend by itself
+    /// Format the code and apply clippy's automatic fixes
     Fix,
-    /// Play simulated clusters, seed after seed, with all that may go wrong
+    /// Run seeded cluster simulations with fault injection
     Sim(sim::Arguments),
-    /// Compare with others, side by side on this machine
+    /// Benchmark Xebec against other implementations on this machine
     Bench {
         #[command(subcommand)]
         comparison: bench::Comparison,
     },
-    /// Build the release and pack it: a Debian package, an archive, and their checksums, in target/package
+    /// Build the release into target/package: a Debian package, an archive, and their checksums
     Package(package::Options),
     /// Install the package on Debian under QEMU, and test it with systemd, cgroup v2, AppArmor, a reboot and a power cut
     Vm(vm::Options),
     /// Run the scenarios, conformance tests, upgrades, runtimes and virtual machines on the packaged binary; resumes where it stopped
     ReleaseCheck(release_check::Options),
-    /// Write the API's schema table again, after k8s-openapi or the supplement has changed
+    /// Regenerate the API schema table after k8s-openapi or the supplement has changed
     Codegen,
-    /// Write docs/kubernetes-compatibility.md and its lists again, from what Kubernetes has and from what tests do
+    /// Regenerate docs/kubernetes-compatibility.md and its lists from upstream Kubernetes and from test coverage
     Compatibility {
-        /// Instead: build kube-apiserver, ask it and a master the same, and write what differs to target/differences.md
+        /// Instead, build kube-apiserver, send the same requests to it and to a master, and write the differences to
+        /// target/differences.md
         #[arg(long)]
         peer: bool,
     },
-    /// Run Kubernetes' own tests on a whole cluster, and write how they stand to docs/compatibility/conformance.tsv
+    /// Run the Kubernetes conformance tests on a local cluster and write the results to
+    /// docs/compatibility/conformance.tsv
     Conformance(conformance::Options),
-    /// Build what people deploy, such as cert-manager, install it on a whole cluster, and see whether it does its work
+    /// Build third-party software such as cert-manager, install it on a local cluster, and check that it works
     Programs(programs::Options),
-    /// Upgrade a whole cluster from one version to another while it is used, and say what its users saw
+    /// Upgrade a cluster under load from one version to another, and report the impact on its clients
     Upgrade(upgrade::Options),
-    /// Replace pods again and again while they are visited by every way there is, and count the requests that fail
-    Turnover(turnover::Options),
-    /// Have a node run ten thousand commands and hundreds of containers, and see that nothing is lost or left behind
+    /// Replace pods repeatedly while sending traffic to them over every available path, and count the failed requests
+    #[command(alias = "turnover")]
+    Churn(churn::Options),
+    /// Run ten thousand commands and hundreds of containers on a node, and check that nothing is lost or leaked
     Endurance {
-        /// Do not ask before packages are installed
+        /// Install packages without prompting
         #[arg(long)]
         yes: bool,
     },
-    /// Check what compilers cannot: layers, module docs, lengths, unfinished work
+    /// Check rules that the compiler cannot: layering, module docs, length limits, unfinished work
     Tidy,
+    /// Build the manual with mdBook, into target/book
+    Book,
 }
 
 fn main() -> ExitCode {
@@ -152,12 +164,12 @@ fn run(command: Command) -> Result<()> {
         Command::Test { yes } => setup::for_tests(yes).and_then(|()| verify()),
         Command::Verify { runtimes, no_runtimes, fuzz } => {
             verify()?;
-            let on_others = match (runtimes, no_runtimes) {
+            let on_other_runtimes = match (runtimes, no_runtimes) {
                 (true, _) => runtimes::run(&runtimes::Options::default()),
                 (_, true) => Ok(()),
                 _ => runtimes::run_where_possible(),
             };
-            on_others.and_then(|()| if fuzz { fuzz::run(&[], fuzz::SECONDS) } else { Ok(()) })
+            on_other_runtimes.and_then(|()| if fuzz { fuzz::run(&[], fuzz::DEFAULT_SECONDS) } else { Ok(()) })
         }
         Command::Runtimes(options) => runtimes::run(&options),
         Command::Fuzz { targets, seconds } => fuzz::run(&targets, seconds),
@@ -168,14 +180,15 @@ fn run(command: Command) -> Result<()> {
         Command::Vm(options) => vm::run(&options),
         Command::ReleaseCheck(options) => release_check::run(&options),
         Command::Codegen => codegen::run(),
-        Command::Compatibility { peer: true } => compatibility::with_peer(),
+        Command::Compatibility { peer: true } => compatibility::compare_with_kube_apiserver(),
         Command::Compatibility { peer: false } => compatibility::run(),
         Command::Conformance(options) => conformance::run(&options),
         Command::Programs(options) => programs::run(&options),
         Command::Upgrade(options) => upgrade::run(&options),
-        Command::Turnover(options) => turnover::run(&options),
+        Command::Churn(options) => churn::run(&options),
         Command::Endurance { yes } => endurance::run(yes),
         Command::Tidy => tidy::run(),
+        Command::Book => book::run(),
     }
 }
 
@@ -183,18 +196,18 @@ fn profile(release: bool) -> artifacts::Profile {
     if release { artifacts::Profile::Release } else { artifacts::Profile::Dev }
 }
 
-/// The program that is named, or one that is built.
-fn xebec(named: Option<&Path>, profile: artifacts::Profile) -> Result<PathBuf> {
-    match named {
-        Some(program) => program.canonicalize().with_context(|| format!("find {}", program.display())),
+/// Returns the given xebec binary, or builds one.
+fn xebec(explicit_path: Option<&Path>, profile: artifacts::Profile) -> Result<PathBuf> {
+    match explicit_path {
+        Some(binary) => binary.canonicalize().with_context(|| format!("find {}", binary.display())),
         None => artifacts::xebec(profile),
     }
 }
 
-/// Others' clients are built beside our own crates, of which the last leave a processor idle.
+/// Builds the third-party clients in parallel with the workspace, because its last crates leave a CPU idle.
 fn verify() -> Result<()> {
     thread::scope(|scope| {
-        // Without root nobody calls them.
+        // The tests that use the clients need root.
         let is_needed = nix::unistd::geteuid().is_root();
         let clients = scope.spawn(move || if is_needed { setup::clients() } else { Ok(()) });
         let checked = check();
@@ -207,19 +220,20 @@ fn verify() -> Result<()> {
     tests::run()
 }
 
-/// All that needs no cluster to run on, the cheapest first.
+/// Runs all checks that need no cluster, cheapest first.
 fn check() -> Result<()> {
     cargo::step("format", &["fmt", "--all", "--check"])?;
     tidy::run()?;
     deny::run()?;
+    book::run()?;
     cargo::step("lints", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
-    // `--all-targets` leaves out a test that `cargo test` does not build.
-    cargo::step("lints of the simulation", &["clippy", "--workspace", "--test", "sim", "--", "-D", "warnings"])?;
+    // `--all-targets` omits a test target that `cargo test` does not build by default.
+    cargo::step("simulation lints", &["clippy", "--workspace", "--test", "sim", "--", "-D", "warnings"])?;
     cargo::documentation()?;
     tests::build()
 }
 
 fn fix() -> Result<()> {
     cargo::step("lints", &["clippy", "--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"])?;
-    cargo::step("format", &["fmt", "--all"]).context("format what was mended")
+    cargo::step("format", &["fmt", "--all"]).context("format after clippy's fixes")
 }

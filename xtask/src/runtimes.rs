@@ -1,4 +1,4 @@
-//! `cargo xtask runtimes`: pods on other programs than Debian's containerd and runc.
+//! `cargo xtask runtimes`: runs the pod tests on runtimes other than Debian's containerd and runc.
 
 use std::path::{Path, PathBuf};
 
@@ -6,20 +6,21 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use nix::sched::{CloneFlags, unshare};
 use xebec_integration_tests::artifacts::BINARY_VARIABLE;
+use xebec_integration_tests::binaries::runtimes::containerds;
 use xebec_integration_tests::command;
-use xebec_integration_tests::runtimes::containerds;
 
 use crate::{cargo, setup, tests};
 
-/// crun refuses a machine that has controllers in cgroups of both versions, and writes into `unified` if that is a mere folder.
-const ONLY_VERSION_1: &str = r#"
+/// Script that hides cgroup v2. crun rejects a host that has controllers in both cgroup versions, and writes into
+/// `unified` if that is a plain directory.
+const HIDE_CGROUP_V2: &str = r#"
     mount --make-rprivate /
     new=$(mktemp --directory)
     mount --types tmpfs cgroups "$new"
     cd /sys/fs/cgroup
-    for one in *; do
-        if [ -L "$one" ]; then cp --no-dereference "$one" "$new"
-        elif [ "$one" != unified ]; then mkdir "$new/$one" && mount --bind "$one" "$new/$one"
+    for entry in *; do
+        if [ -L "$entry" ]; then cp --no-dereference "$entry" "$new"
+        elif [ "$entry" != unified ]; then mkdir "$new/$entry" && mount --bind "$entry" "$new/$entry"
         fi
     done
     cd /
@@ -28,21 +29,27 @@ const ONLY_VERSION_1: &str = r#"
     rmdir "$new"
 "#;
 
-/// The scenarios in which the runtime matters most: the start of pods, `exec` and logs, images, restarts, and an agent that adopts pods.
-const SCENARIOS: [&str; 5] =
-    ["the_shop_opens", "a_newer_kubectl", "an_image_is_loaded", "a_killed_container", "a_killed_agent"];
+/// The scenarios that depend most on the runtime: pod startup, `exec` and logs, images, restarts, and an agent adopting
+/// running pods.
+const SCENARIOS: [&str; 5] = [
+    "network::service_load_balancing",
+    "clients::kubectl::newest_release",
+    "node::image_load",
+    "failures::container_killed",
+    "failures::agent_killed",
+];
 
 #[derive(Args, Default)]
 pub(crate) struct Options {
-    /// Also run a cluster of this binary on each runtime
+    /// Also run cluster scenarios with this binary on each runtime
     #[arg(long, value_name = "FILE")]
     xebec: Option<PathBuf>,
-    /// Do not ask before packages are installed
+    /// Install packages without prompting
     #[arg(long)]
     yes: bool,
 }
 
-/// Runs the tests of pods on crun, then on later releases of containerd.
+/// Runs the pod tests on crun, then on newer containerd releases.
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "containers need root");
     setup::run(options.yes)?;
@@ -51,54 +58,61 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     run_on(true, &build()?, xebec.as_deref())
 }
 
-/// The same as far as this machine can: what it lacks and cannot build is named, and is no error.
+/// Like `run`, but a runtime that cannot be installed or built is reported and skipped.
 pub(crate) fn run_where_possible() -> Result<()> {
     if !nix::unistd::geteuid().is_root() {
         return Ok(());
     }
-    let passed_over = |error: &anyhow::Error| eprintln!("── not tested: {error:#}");
-    let has_crun = setup::install(&setup::CRUN, false).inspect_err(passed_over).is_ok();
-    run_on(has_crun, &build().inspect_err(passed_over).unwrap_or_default(), None)
+    let report_skipped = |error: &anyhow::Error| eprintln!("── not tested: {error:#}");
+    let has_crun = setup::install(&setup::CRUN, false).inspect_err(report_skipped).is_ok();
+    run_on(has_crun, &build().inspect_err(report_skipped).unwrap_or_default(), None)
 }
 
 fn build() -> Result<Vec<PathBuf>> {
-    eprintln!("── later releases of containerd, built into target/runtimes; the first time takes long");
+    eprintln!("── building newer containerd releases into target/runtimes; the first build is slow");
     containerds().context("build containerd 1.7 and 2")
 }
 
 fn run_on(has_crun: bool, containerds: &[PathBuf], xebec: Option<&Path>) -> Result<()> {
-    // A thread, since it may get mounts of its own.
+    // Use a separate thread, because it may enter its own mount namespace.
     let on_crun = has_crun.then(|| std::thread::scope(|scope| scope.spawn(|| on_crun(xebec)).join()));
-    let on_crun = on_crun.map(|ended| ended.unwrap_or_else(|_| bail!("the tests on crun have not ended")));
-    tests::all(on_crun.into_iter().chain(containerds.iter().map(|bin| on(bin, xebec)))).map(drop)
+    let on_crun = on_crun.map(|result| result.unwrap_or_else(|_| bail!("the thread running the crun tests panicked")));
+    tests::combine_results(on_crun.into_iter().chain(containerds.iter().map(|bin| on_containerd(bin, xebec)))).map(drop)
 }
 
 fn on_crun(xebec: Option<&Path>) -> Result<usize> {
-    let of_version_2 = std::fs::read_to_string("/sys/fs/cgroup/unified/cgroup.controllers").unwrap_or_default();
-    if !of_version_2.trim().is_empty() {
-        unshare(CloneFlags::CLONE_NEWNS).context("get mounts of our own")?;
-        command::run("sh", &["-ec", ONLY_VERSION_1]).context("hide the cgroups of version 2")?;
+    let v2_controllers = std::fs::read_to_string("/sys/fs/cgroup/unified/cgroup.controllers").unwrap_or_default();
+    if !v2_controllers.trim().is_empty() {
+        unshare(CloneFlags::CLONE_NEWNS).context("create a mount namespace")?;
+        command::run("sh", &["-ec", HIDE_CGROUP_V2]).context("hide cgroup v2")?;
     }
-    let pods = cargo::beside("pods on crun", &tests::PODS, &[tests::ON_CONTAINERD[0], ("XEBEC_REAL_RUNTIME", "crun")]);
-    tests::all([pods, cluster("crun", xebec, ("XEBEC_RUNTIME", "crun"))])
+    let pods = cargo::filtered_test_step(
+        "pods on crun",
+        &tests::POD_TEST_ARGS,
+        &[tests::REAL_CONTAINERD_ENV[0], ("XEBEC_REAL_RUNTIME", "crun")],
+    );
+    tests::combine_results([pods, run_scenarios("crun", xebec, ("XEBEC_RUNTIME", "crun"))])
 }
 
-/// containerd takes its shim from the `PATH`.
-fn on(bin: &Path, xebec: Option<&Path>) -> Result<usize> {
-    let known = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::iter::once(bin.to_owned()).chain(std::env::split_paths(&known));
-    let path = std::env::join_paths(folders).context("put a folder on the PATH")?;
+/// Runs the tests on the containerd in `bin`. The directory goes first in `PATH`, where containerd looks up its shim.
+fn on_containerd(bin: &Path, xebec: Option<&Path>) -> Result<usize> {
+    let inherited_path = std::env::var_os("PATH").unwrap_or_default();
+    let dirs = std::iter::once(bin.to_owned()).chain(std::env::split_paths(&inherited_path));
+    let path = std::env::join_paths(dirs).context("add a directory to PATH")?;
     let (containerd, path) = (bin.join("containerd").display().to_string(), path.to_string_lossy().into_owned());
     let name = bin.file_name().unwrap_or_default().to_string_lossy();
     let environment = [("XEBEC_REAL_CONTAINERD", containerd.as_str()), ("PATH", &path)];
-    let pods = cargo::beside(&format!("pods on {name}"), &tests::PODS, &environment);
-    tests::all([pods, cluster(&name, xebec, ("PATH", &path))])
+    let pods = cargo::filtered_test_step(&format!("pods on {name}"), &tests::POD_TEST_ARGS, &environment);
+    tests::combine_results([pods, run_scenarios(&name, xebec, ("PATH", &path))])
 }
 
 /// Runs [`SCENARIOS`] if a binary is given. Its agents inherit `variable`, which selects the runtime.
-fn cluster(runtime: &str, xebec: Option<&Path>, variable: (&str, &str)) -> Result<usize> {
+fn run_scenarios(runtime: &str, xebec: Option<&Path>, variable: (&str, &str)) -> Result<usize> {
     let Some(xebec) = xebec else { return Ok(0) };
-    let arguments = [tests::ON_A_CLUSTER.as_slice(), &["--"], &SCENARIOS].concat();
+    let arguments = [tests::SCENARIO_ARGS.as_slice(), &["--"], &SCENARIOS].concat();
     let xebec = xebec.to_string_lossy();
-    cargo::beside(&format!("scenarios on {runtime}"), &arguments, &[(BINARY_VARIABLE, &xebec), variable])
+    let name = format!("scenarios on {runtime}");
+    let passed = cargo::concurrent_test_step(&name, &arguments, &[(BINARY_VARIABLE, &xebec), variable])?;
+    ensure!(passed >= SCENARIOS.len(), "{name} failed: only {passed} scenarios match {}", SCENARIOS.join(", "));
+    Ok(passed)
 }

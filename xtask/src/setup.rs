@@ -1,4 +1,4 @@
-//! What a fresh Debian machine with Rust lacks, installed from its own packages.
+//! Installs the Debian packages that a fresh machine with Rust is missing.
 
 use std::io::{BufRead, IsTerminal, Write};
 use std::process::Command;
@@ -9,82 +9,89 @@ use xebec_integration_tests::artifacts::in_ci;
 use xebec_integration_tests::clients::Clients;
 use xebec_integration_tests::command;
 
-/// A package with what it is for.
+/// A package name and its purpose.
 type Package = (&'static str, &'static str);
 
 const PACKAGES: [Package; 15] = [
-    ("build-essential", "links Rust programs, compiles the little C that cryptography has"),
-    ("busybox-static", "becomes the visitor's image"),
-    ("ca-certificates", "fetches crates"),
+    ("build-essential", "links Rust binaries and compiles the C code of the cryptography library"),
+    ("busybox-static", "provides the image of test client pods"),
+    ("ca-certificates", "verifies TLS when fetching crates"),
     ("containerd", "runs containers"),
-    ("containernetworking-plugins", "connects pods by the Container Network Interface"),
-    ("curl", "downloads for install.sh, and asks web servers in pods"),
-    ("e2fsprogs", "makes the file systems whose power is cut"),
-    ("faketime", "lets clocks jump"),
-    ("iproute2", "builds hosts as network namespaces"),
-    ("nftables", "leads services to their pods"),
-    ("openssl", "makes the certificate requests that kubectl brings"),
-    ("python3-venv", "keeps the Python client apart from the system's Python"),
+    ("containernetworking-plugins", "provides CNI plugins for pod networking"),
+    ("curl", "downloads for install.sh, and sends requests to web servers in pods"),
+    ("e2fsprogs", "creates the file systems for power loss tests"),
+    ("faketime", "simulates clock jumps"),
+    ("iproute2", "creates test hosts as network namespaces"),
+    ("nftables", "routes Service traffic to pods"),
+    ("openssl", "creates the certificate signing requests submitted with kubectl"),
+    ("python3-venv", "isolates the Python client from the system's Python"),
     ("runc", "starts containers"),
-    ("systemd", "starts services as on people's machines"),
+    ("systemd", "runs services as in production"),
     ("util-linux", "enters namespaces"),
 ];
 
-/// What the tests of Kubernetes call in their pods.
-pub(crate) const TOOLS: [Package; 4] = [
-    ("bind9-dnsutils", "asks the cluster's DNS"),
-    ("iperf", "measures the network"),
+/// Tools that the Kubernetes e2e tests run in their pods.
+pub(crate) const E2E_TOOLS: [Package; 4] = [
+    ("bind9-dnsutils", "queries the cluster DNS"),
+    ("iperf", "measures network throughput"),
     ("netcat-openbsd", "connects to ports"),
-    ("stress", "takes memory"),
+    ("stress", "consumes memory"),
 ];
 
-/// What earlier releases are built with.
-pub(crate) const EARLIER: [Package; 1] =
-    [("protobuf-compiler", "compiles containerd's interface for releases that could not do it themselves")];
+/// Needed to build earlier releases.
+pub(crate) const EARLIER_RELEASE_PACKAGES: [Package; 1] =
+    [("protobuf-compiler", "compiles containerd's protobuf API for earlier releases that need protoc")];
 
-/// What the store is compared with.
-pub(crate) const ETCD: [Package; 1] = [("etcd-server", "is what the store is compared with")];
+/// Needed to build and run the virtual machines of `cargo xtask vm`.
+pub(crate) const VM_PACKAGES: [Package; 6] = [
+    ("apt-utils", "indexes the packages in the virtual machine's repository"),
+    ("busybox-static", "provides the image of the virtual machine's pods"),
+    ("e2fsprogs", "creates the virtual machine's file systems"),
+    ("mmdebstrap", "installs Debian on the virtual machine's disk"),
+    ("qemu-system-x86", "emulates the virtual machine"),
+    ("qemu-utils", "creates a disk for each run"),
+];
 
-/// What starts containers in place of runc.
-pub(crate) const CRUN: [Package; 1] = [("crun", "starts containers as runc does")];
+pub(crate) const ETCD: [Package; 1] = [("etcd-server", "is the baseline for the store benchmark")];
 
-/// What the proxy is compared with.
+pub(crate) const CRUN: [Package; 1] = [("crun", "is an alternative to runc")];
+
 pub(crate) const NGINX: [Package; 1] =
-    [("nginx", "is what the proxy for Ingresses is compared with; Debian also starts it as a service on port 80")];
+    [("nginx", "is the baseline for the ingress proxy benchmark; Debian also starts it as a service on port 80")];
 
-/// Installs what a cluster needs and is missing.
+/// Installs the missing packages that a cluster needs.
 pub(crate) fn run(yes: bool) -> Result<()> {
     install(&PACKAGES, yes)
 }
 
-/// The same, and what all tests need besides.
+/// Installs the packages for a cluster and, in CI, the tools for the e2e tests.
 pub(crate) fn for_tests(yes: bool) -> Result<()> {
     run(yes)?;
     if !in_ci() {
         return Ok(());
     }
-    install(&TOOLS, yes)
+    install(&E2E_TOOLS, yes)
 }
 
-/// The same, and what the steps of the release check need.
+/// Installs the packages for a cluster and for all steps of the release check.
 pub(crate) fn for_release_check(yes: bool) -> Result<()> {
-    install(&[PACKAGES.as_slice(), &TOOLS, &EARLIER, &CRUN, &crate::vm::PACKAGES].concat(), yes)
+    install(&[PACKAGES.as_slice(), &E2E_TOOLS, &EARLIER_RELEASE_PACKAGES, &CRUN, &VM_PACKAGES].concat(), yes)
 }
 
-/// Builds the clients of the scenarios: kubectl, helm and programs on client libraries, from the language registries. Continuous
-/// integration does without one kubectl.
+/// Builds the clients used by the scenarios from the language registries: kubectl, helm and binaries based on client
+/// libraries. CI skips the intermediate kubectl version.
 pub(crate) fn clients() -> Result<()> {
-    eprintln!("── clients of the scenarios, built into target/clients");
+    eprintln!("── building the scenario clients into target/clients");
     let started = Instant::now();
     let clients = Clients::build()?;
     if !in_ci() {
-        clients.kubectl_in_between()?;
+        clients.intermediate_kubectl()?;
     }
-    eprintln!("── clients: good, {:.0} s", started.elapsed().as_secs_f64());
+    eprintln!("── clients: ok, {:.0} s", started.elapsed().as_secs_f64());
     Ok(())
 }
 
-/// Installs what is missing; asks first unless told not to, or in CI.
+/// Installs the missing packages. Prompts first, unless `yes` is set or this is CI.
 pub(crate) fn install(packages: &[Package], yes: bool) -> Result<()> {
     let missing: Vec<_> = packages.iter().filter(|(name, _)| !is_installed(name)).collect();
     if missing.is_empty() {
@@ -93,15 +100,15 @@ pub(crate) fn install(packages: &[Package], yes: bool) -> Result<()> {
     eprintln!("These Debian packages are missing:");
     missing.iter().for_each(|(name, purpose)| eprintln!("  {name:20} {purpose}"));
     let names: Vec<&str> = missing.iter().map(|(name, _)| *name).collect();
-    let by_hand = format!("apt-get install --no-install-recommends {}", names.join(" "));
+    let manual_command = format!("apt-get install --no-install-recommends {}", names.join(" "));
     ensure!(
         command::is_installed("apt-get"),
-        "this is no Debian; install what these packages hold by your system's own means"
+        "apt-get was not found; install the equivalents of these packages with your system's package manager"
     );
     if !nix::unistd::geteuid().is_root() {
-        bail!("installing needs root: sudo {by_hand}");
+        bail!("installing needs root: sudo {manual_command}");
     }
-    ensure!(yes || in_ci() || agreed()?, "nothing was installed; by hand: {by_hand}");
+    ensure!(yes || in_ci() || confirm()?, "nothing was installed; to install manually, run: {manual_command}");
     apt(&["update", "--quiet"])?;
     apt(&[&["install", "--yes", "--quiet", "--no-install-recommends"], names.as_slice()].concat())
 }
@@ -111,14 +118,14 @@ fn is_installed(package: &str) -> bool {
     query.is_ok_and(|status| status == "installed")
 }
 
-fn agreed() -> Result<bool> {
+fn confirm() -> Result<bool> {
     if !std::io::stdin().is_terminal() {
         return Ok(false);
     }
     eprint!("Install them now? [y/N] ");
-    std::io::stderr().flush().context("ask")?;
+    std::io::stderr().flush().context("print the prompt")?;
     let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).context("hear the answer")?;
+    std::io::stdin().lock().read_line(&mut answer).context("read the answer")?;
     Ok(["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()))
 }
 

@@ -1,41 +1,43 @@
-//! `cargo xtask sim`: simulated clusters for longer than CI has time for, or one seed again.
+//! `cargo xtask sim`: runs cluster simulations for longer than CI does, or replays one seed.
 
 use anyhow::Result;
 use clap::Args;
 
 use crate::cargo;
 
-/// The tests are built apart from all else, because only they get tokio's unstable switch: turmoil needs it to seed the scheduler.
+/// These tests use a separate target directory, because only they are built with `tokio_unstable`, which turmoil needs
+/// to seed the scheduler.
 const TESTS: [&str; 8] = ["test", "--package", "xebec-sim", "--test", "sim", "--target-dir", "target/sim", "--"];
 const SEEDED_TOKIO: (&str, &str) = ("RUSTFLAGS", "--cfg tokio_unstable");
 
-/// Which seeds, and for how long.
+/// Selects the seeds and the duration.
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// How long; a seed that has begun is finished
+    /// Duration in seconds; a seed that has started runs to completion
     #[arg(long, value_name = "S", default_value_t = 60)]
     seconds: u64,
-    /// The first seed; the next ones follow
+    /// First seed; consecutive seeds follow
     #[arg(long, value_name = "SEED", default_value_t = 1)]
     from: u64,
-    /// Only this seed, and all that is known of what happened in it
+    /// Run only this seed and print its full trace
     #[arg(long, conflicts_with_all = ["seconds", "from"])]
     seed: Option<u64>,
 }
 
-/// Plays them. The simulation takes its orders from the environment, as it is a test.
+/// Runs the simulation. It is a test binary, so it is configured through environment variables.
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
-    let (test, orders) = match arguments.seed {
+    let (test, variables) = match arguments.seed {
         Some(seed) => ("one_seed", vec![("XEBEC_SIM_SEED", seed)]),
         None => ("seeds", vec![("XEBEC_SIM_SECONDS", arguments.seconds), ("XEBEC_SIM_FROM", arguments.from)]),
     };
-    let orders: Vec<(&str, String)> = orders.into_iter().map(|(name, value)| (name, value.to_string())).collect();
-    let orders: Vec<_> = orders.iter().map(|(name, value)| (*name, value.as_str())).chain([SEEDED_TOKIO]).collect();
-    let words = [TESTS.as_slice(), &["--exact", test, "--include-ignored", "--nocapture"]].concat();
-    cargo::ordered("simulation", &words, &orders)
+    let variables: Vec<(&str, String)> = variables.into_iter().map(|(name, value)| (name, value.to_string())).collect();
+    let variables: Vec<_> =
+        variables.iter().map(|(name, value)| (*name, value.as_str())).chain([SEEDED_TOKIO]).collect();
+    let cargo_arguments = [TESTS.as_slice(), &["--exact", test, "--include-ignored", "--nocapture"]].concat();
+    cargo::filtered_test_step("simulation", &cargo_arguments, &variables).map(drop)
 }
 
 /// Runs all tests of the simulation, and returns how many passed.
 pub(crate) fn tests() -> Result<usize> {
-    cargo::beside("simulation", &TESTS, &[SEEDED_TOKIO])
+    cargo::concurrent_test_step("simulation", &TESTS, &[SEEDED_TOKIO])
 }

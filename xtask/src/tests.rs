@@ -1,4 +1,4 @@
-//! All tests of the workspace. Those with containers mostly wait, so they run beside the others.
+//! Runs all tests of the workspace. Tests that use containers mostly wait, so they run in parallel with the others.
 
 use std::io::Write;
 use std::thread;
@@ -11,46 +11,47 @@ use xebec_integration_tests::skip;
 use crate::{cargo, sim};
 
 const SCENARIOS: &str = "cluster";
-/// What runs the scenarios.
-pub(crate) const ON_A_CLUSTER: [&str; 5] = ["test", "--workspace", "--no-fail-fast", "--test", SCENARIOS];
+/// The cargo arguments that run the cluster scenarios.
+pub(crate) const SCENARIO_ARGS: [&str; 5] = ["test", "--workspace", "--no-fail-fast", "--test", SCENARIOS];
 const POD_TESTS: &str = "pods::tests::real_node::";
-/// What runs the tests of pods.
-pub(crate) const PODS: [&str; 6] = ["test", "--workspace", "--no-fail-fast", "--lib", "--", POD_TESTS];
-/// Lets tests run pods on a containerd of their own. They need root.
-pub(crate) const ON_CONTAINERD: [(&str, &str); 1] = [("XEBEC_REAL_CONTAINERD", "1")];
+/// The cargo arguments that run the pod tests.
+pub(crate) const POD_TEST_ARGS: [&str; 6] = ["test", "--workspace", "--no-fail-fast", "--lib", "--", POD_TESTS];
+/// Enables the tests that run pods on a dedicated containerd. They need root.
+pub(crate) const REAL_CONTAINERD_ENV: [(&str, &str); 1] = [("XEBEC_REAL_CONTAINERD", "1")];
 
-/// For the whole workspace at once: a part of it would have other features, and be compiled again.
+/// Builds the tests of the whole workspace at once: a subset would resolve different features and be compiled again.
 pub(crate) fn build() -> Result<()> {
-    cargo::step("tests, built", &["test", "--workspace", "--no-run"])
+    cargo::step("build tests", &["test", "--workspace", "--no-run"])
 }
 
-/// Runs them, and ends with how many passed: the last lines of the parts may be of a crate that has none.
+/// Runs all tests and prints the total that passed, because the last output of a step may be from a crate without
+/// tests.
 pub(crate) fn run() -> Result<()> {
-    let others = others()?;
-    let others: Vec<&str> = others.iter().map(String::as_str).collect();
-    let examples = cargo::beside("examples in the documentation", &["test", "--workspace", "--doc"], &[]);
+    let other_args = other_test_args()?;
+    let other_args: Vec<&str> = other_args.iter().map(String::as_str).collect();
+    let doc_tests = cargo::concurrent_test_step("doc tests", &["test", "--workspace", "--doc"], &[]);
     let passed = thread::scope(|scope| {
         let with_containers = scope.spawn(with_containers);
-        let tests = cargo::beside("tests", &others, &[]);
+        let tests = cargo::concurrent_test_step("tests", &other_args, &[]);
         let simulation = sim::tests();
         let with_containers = with_containers.join().expect("waiting for tests does not panic");
-        all([examples, tests, simulation, with_containers])
+        combine_results([doc_tests, tests, simulation, with_containers])
     })?;
     let summary = format!("Tests that CI may skip:\n{}\n{passed} passed, 0 failed", skip::allowed());
     writeln!(std::io::stdout(), "{summary}").context("print the summary")
 }
 
-/// First the scenarios on a whole cluster, then pods without one: at once, each would be late for the other.
+/// Runs the cluster scenarios, then the standalone pod tests. Run concurrently, they would make each other time out.
 fn with_containers() -> Result<usize> {
-    let scenarios = cargo::beside("scenarios", &ON_A_CLUSTER, &[]);
+    let scenarios = cargo::concurrent_test_step("scenarios", &SCENARIO_ARGS, &[]);
     if !nix::unistd::geteuid().is_root() {
         return scenarios;
     }
-    all([scenarios, cargo::beside("pods", &PODS, &ON_CONTAINERD)])
+    combine_results([scenarios, cargo::filtered_test_step("pods", &POD_TEST_ARGS, &REAL_CONTAINERD_ENV)])
 }
 
-/// How many passed in all steps, or every step that failed, not only the first.
-pub(crate) fn all(steps: impl IntoIterator<Item = Result<usize>>) -> Result<usize> {
+/// Returns the total number of passed tests, or an error that lists every failed step.
+pub(crate) fn combine_results(steps: impl IntoIterator<Item = Result<usize>>) -> Result<usize> {
     let (mut passed, mut errors) = (0, Vec::new());
     for step in steps {
         match step {
@@ -62,10 +63,13 @@ pub(crate) fn all(steps: impl IntoIterator<Item = Result<usize>>) -> Result<usiz
     Ok(passed)
 }
 
-/// The arguments that run all but the scenarios, the pods, the simulation and the examples in the documentation.
-fn others() -> Result<Vec<String>> {
-    let metadata =
-        MetadataCommand::new().current_dir(workspace()).no_deps().exec().context("ask cargo what tests there are")?;
+/// Returns the cargo arguments for all tests except the scenarios, pod tests, simulation and doc tests.
+fn other_test_args() -> Result<Vec<String>> {
+    let metadata = MetadataCommand::new()
+        .current_dir(workspace())
+        .no_deps()
+        .exec()
+        .context("list the test targets with cargo metadata")?;
     let mut arguments = Vec::from(["test", "--workspace", "--no-fail-fast", "--lib", "--examples"].map(str::to_owned));
     // By name, because `--bins` would include the fuzz targets.
     let targets = metadata.packages.iter().flat_map(|package| &package.targets);

@@ -1,15 +1,13 @@
-//! What a text says, before its names are looked up.
+//! The syntax tree of an expression, before name resolution.
 
 use crate::{Key, Value};
 
-/// A part of an expression.
 #[derive(Debug)]
 pub(crate) struct Node {
-    /// The byte of the text where it stands.
-    pub(crate) at: usize,
-    /// How many levels there are from here down.
+    /// Byte offset in the source text.
+    pub(crate) offset: usize,
+    /// Height of the subtree rooted at this node.
     pub(crate) depth: usize,
-    /// What it is.
     pub(crate) expr: Expr,
 }
 
@@ -19,16 +17,16 @@ pub(crate) enum Expr {
     Name(String),
     /// `of.field` or `of.?field`.
     Select {
-        of: Box<Node>,
+        operand: Box<Node>,
         field: Key,
         optional: bool,
     },
     /// `has(of.field)`.
     Has {
-        of: Box<Node>,
+        operand: Box<Node>,
         field: Key,
     },
-    /// A function; with a target, a method. Operators are functions with names such as `_+_`.
+    /// A function call, or a method call if there is a target. Operators are functions with names such as `_+_`.
     Call {
         function: String,
         target: Option<Box<Node>>,
@@ -54,14 +52,14 @@ pub(crate) enum Expr {
     },
 }
 
-/// An item of a list; `?item` is left out where it is an empty optional.
+/// A list element. `?item` is omitted if it is an empty optional.
 #[derive(Debug)]
 pub(crate) struct Item {
     pub(crate) optional: bool,
     pub(crate) node: Node,
 }
 
-/// An entry of a map, or a field of an object, whose key then is a text.
+/// A map entry, or an object field (whose key is then a string).
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) optional: bool,
@@ -69,7 +67,7 @@ pub(crate) struct Entry {
     pub(crate) value: Node,
 }
 
-/// A name for a value within a body.
+/// Binds a name to a value within a body.
 #[derive(Debug)]
 pub(crate) struct Bind {
     pub(crate) name: String,
@@ -77,43 +75,43 @@ pub(crate) struct Bind {
     pub(crate) body: Node,
 }
 
-/// A macro that looks at each item of a list, or at each key of a map.
+/// A comprehension macro that iterates over list elements or map keys.
 #[derive(Debug)]
 pub(crate) struct Loop {
     pub(crate) kind: LoopKind,
-    pub(crate) over: Node,
-    /// One name for the item or key; two for index and item, or key and value.
+    pub(crate) range: Node,
+    /// Iteration variables: one for the element or key; two for index and element, or key and value.
     pub(crate) names: Vec<String>,
-    /// What items are held to, if anything.
+    /// The predicate applied to each element.
     pub(crate) filter: Option<Node>,
-    /// What becomes of an item, if not itself.
+    /// The transform applied to each element; `None` keeps the element unchanged.
     pub(crate) result: Option<Node>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoopKind {
-    /// Whether the filter holds for all.
+    /// Whether the filter holds for all elements.
     All,
-    /// Whether it holds for any.
+    /// Whether the filter holds for any element.
     Exists,
-    /// Whether it holds for exactly one.
+    /// Whether the filter holds for exactly one element.
     ExistsOne,
-    /// The items for which it holds, or what becomes of them.
+    /// A list of the elements that pass the filter, transformed if there is a transform.
     List,
-    /// A map with the same keys and other values.
+    /// A map with the same keys and transformed values.
     Map,
-    /// A map of the entries that each item becomes.
+    /// A map merged from the entries that the transform returns for each element.
     Entries,
-    /// The items in the order of what each becomes.
+    /// The elements sorted by the result of the transform.
     Sort,
 }
 
 impl Node {
-    /// The nodes directly below.
+    /// Returns the direct children of `expr`.
     pub(crate) fn children(expr: &Expr) -> Vec<&Node> {
         match expr {
             Expr::Literal(_) | Expr::Name(_) => Vec::new(),
-            Expr::Select { of, .. } | Expr::Has { of, .. } => vec![of],
+            Expr::Select { operand, .. } | Expr::Has { operand, .. } => vec![operand],
             Expr::Call { target, args, .. } => target.as_deref().into_iter().chain(args).collect(),
             Expr::And(nodes) | Expr::Or(nodes) => nodes.iter().collect(),
             Expr::If(nodes) => nodes.iter().collect(),
@@ -121,8 +119,24 @@ impl Node {
             Expr::Map(entries) | Expr::Struct { fields: entries, .. } => {
                 entries.iter().flat_map(|entry| [&entry.key, &entry.value]).collect()
             }
-            Expr::Loop(of) => [Some(&of.over), of.filter.as_ref(), of.result.as_ref()].into_iter().flatten().collect(),
+            Expr::Loop(comprehension) => {
+                [Some(&comprehension.range), comprehension.filter.as_ref(), comprehension.result.as_ref()]
+                    .into_iter()
+                    .flatten()
+                    .collect()
+            }
             Expr::Bind(bind) | Expr::OptionalMap { bind, .. } => vec![&bind.value, &bind.body],
         }
+    }
+}
+
+/// Returns the dotted name formed by a chain of selections, if the chain starts with an identifier.
+pub(crate) fn dotted_name(node: &Node) -> Option<String> {
+    match &node.expr {
+        Expr::Name(name) => Some(name.clone()),
+        Expr::Select { operand, field: Key::String(field), optional: false } => {
+            Some(format!("{}.{field}", dotted_name(operand)?))
+        }
+        _ => None,
     }
 }

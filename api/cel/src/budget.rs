@@ -1,60 +1,57 @@
-//! What an evaluation may cost.
+//! Runtime cost limit for evaluations.
 
 use crate::EvaluationError;
 
-/// How much work evaluations may still do, in units: one is a step, or ten bytes of text looked at.
+/// The remaining cost that evaluations may spend. One unit is one evaluation step, or ten bytes of text processed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Budget {
-    left: u64,
+    remaining: u64,
 }
 
-/// Bytes of text that cost one unit.
-const BYTES: usize = 10;
+const BYTES_PER_UNIT: usize = 10;
 
 impl Budget {
-    /// So many units.
     pub fn new(units: u64) -> Self {
-        Self { left: units }
+        Self { remaining: units }
     }
 
-    /// What is left.
-    pub fn left(&self) -> u64 {
-        self.left
+    pub fn remaining(&self) -> u64 {
+        self.remaining
     }
 
-    /// Whether all is used up; whatever is asked next fails.
-    pub fn is_spent(&self) -> bool {
-        self.left == 0
+    /// Whether the budget is exhausted, so that any further charge fails.
+    pub fn is_exhausted(&self) -> bool {
+        self.remaining == 0
     }
 
-    /// Takes units away; all that is left, and an error, if there are not so many.
-    pub fn take(&mut self, units: u64) -> Result<(), EvaluationError> {
-        if units > self.left {
-            self.left = 0;
+    /// Charges `units`. If too few remain, drops the budget to zero and returns an error.
+    pub fn charge(&mut self, units: u64) -> Result<(), EvaluationError> {
+        if units > self.remaining {
+            self.remaining = 0;
             return Err(EvaluationError::OutOfBudget);
         }
-        self.left -= units;
+        self.remaining -= units;
         Ok(())
     }
 
-    /// Takes what `count` items cost.
-    pub fn take_items(&mut self, count: usize) -> Result<(), EvaluationError> {
-        self.take(u64::try_from(count).unwrap_or(u64::MAX))
+    /// Charges for `count` list or map elements.
+    pub fn charge_items(&mut self, count: usize) -> Result<(), EvaluationError> {
+        self.charge(u64::try_from(count).unwrap_or(u64::MAX))
     }
 
-    /// Takes what `bytes` of text cost.
-    pub fn take_bytes(&mut self, bytes: usize) -> Result<(), EvaluationError> {
-        self.take_items(bytes.div_ceil(BYTES))
+    /// Charges for processing `bytes` of text.
+    pub fn charge_bytes(&mut self, bytes: usize) -> Result<(), EvaluationError> {
+        self.charge_items(bytes.div_ceil(BYTES_PER_UNIT))
     }
 
-    /// A part of the budget, of at most `units`: what is used of it counts against both once it is [returned](Self::settle).
-    pub fn part(&self, units: u64) -> Self {
-        Self::new(units.min(self.left))
+    /// Returns a sub-budget of at most `units`. Its usage is charged to this budget when it is [settled](Self::settle).
+    pub fn sub_budget(&self, units: u64) -> Self {
+        Self::new(units.min(self.remaining))
     }
 
-    /// Takes what a [part](Self::part) of at most `units` used.
-    pub fn settle(&mut self, units: u64, part: &Self) {
-        let granted = units.min(self.left);
-        self.left -= granted.saturating_sub(part.left);
+    /// Charges what a [sub-budget](Self::sub_budget) of at most `units` has used.
+    pub fn settle(&mut self, units: u64, sub_budget: &Self) {
+        let granted = units.min(self.remaining);
+        self.remaining -= granted.saturating_sub(sub_budget.remaining);
     }
 }

@@ -1,4 +1,4 @@
-//! What an expression may speak of.
+//! The variables and functions available to an expression.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::{Field, Type, functions};
 
 type Functions = BTreeMap<(String, bool), Vec<Arc<Overload>>>;
 
-/// The variables and functions of expressions.
+/// Declares the variables and functions that expressions may use.
 #[derive(Clone, Debug)]
 pub struct Environment {
     variables: BTreeMap<Arc<str>, Field>,
@@ -16,49 +16,49 @@ pub struct Environment {
     objects: Vec<Arc<str>>,
 }
 
-/// Makes an [`Environment`].
+/// Builds an [`Environment`].
 #[derive(Debug, Default)]
 pub struct EnvironmentBuilder {
     functions: Functions,
 }
 
 impl EnvironmentBuilder {
-    /// With the functions of every CEL, and those of cel-go's extensions that Kubernetes has.
+    /// Starts with the standard CEL functions and the cel-go extensions that Kubernetes enables.
     pub fn standard() -> Self {
         functions::standard_libraries().iter().fold(Self::default(), |builder, library| builder.library(library))
     }
 
-    /// With more functions.
+    /// Adds the functions of `library`.
     #[must_use]
     pub fn library(mut self, library: Library) -> Self {
-        for overload in library.iter().map(Overload::read) {
+        for overload in library.iter().map(Overload::parse) {
             let name = (overload.name.clone(), overload.method);
             self.functions.entry(name).or_default().push(Arc::new(overload));
         }
         self
     }
 
-    /// The environment, without variables yet.
+    /// Returns an environment with no variables.
     pub fn build(self) -> Environment {
         Environment { variables: BTreeMap::new(), functions: Arc::new(self.functions), objects: Vec::new() }
     }
 }
 
 impl Environment {
-    /// With one variable more. Its name may have dots, as `variables.image` has.
+    /// Declares a variable. The name may contain dots, as in `variables.image`.
     #[must_use]
-    pub fn with(self, name: &str, of: Type) -> Self {
-        self.with_field(name, Field::new(of))
+    pub fn with(self, name: &str, ty: Type) -> Self {
+        self.with_field(name, Field::new(ty))
     }
 
-    /// The same for a variable of which it is known how large it can be.
+    /// Declares a variable with a known size bound.
     #[must_use]
     pub fn with_field(mut self, name: &str, field: Field) -> Self {
         self.variables.insert(name.into(), field);
         self
     }
 
-    /// In which objects can be written whose type has this name or begins with it, as `Object.spec{…}` does. They are maps.
+    /// Allows object literals of type `root` and its nested types, such as `Object.spec{…}`. They evaluate to maps.
     #[must_use]
     pub fn with_objects(mut self, root: &str) -> Self {
         self.objects.push(root.into());
@@ -73,7 +73,7 @@ impl Environment {
         self.functions.get(&(name.to_owned(), method)).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether objects of that type can be written.
+    /// Whether object literals of this type are allowed.
     pub(crate) fn has_object(&self, name: &str) -> bool {
         let within =
             |root: &Arc<str>| name.strip_prefix(&**root).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));

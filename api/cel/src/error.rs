@@ -1,33 +1,32 @@
-//! What is wrong with an expression, and what went wrong as it ran.
+//! Compile-time and runtime errors of expressions.
 
 use std::fmt;
 
-/// Why a text is no expression of its environment.
+/// A syntax or type error in an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompileError {
-    /// What is wrong, such as `undeclared reference to 'foo'`.
+    /// For example `undeclared reference to 'foo'`.
     pub message: String,
-    /// The line, from one.
+    /// 1-based line number.
     pub line: usize,
-    /// The column in characters, from one.
+    /// 1-based column, in characters.
     pub column: usize,
-    /// The line's text, shortened where it is very long.
+    /// The source line, truncated if very long.
     excerpt: String,
 }
 
 impl std::error::Error for CompileError {}
 
-/// The most characters of a line that an error shows.
-const EXCERPT: usize = 120;
+const MAX_EXCERPT_CHARS: usize = 120;
 
 impl CompileError {
-    /// An error at a byte of the text.
+    /// Creates an error at byte offset `at` of the source text.
     pub(crate) fn new(text: &str, at: usize, message: impl Into<String>) -> Self {
         let before = text.get(..at).unwrap_or(text);
         let start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line = before.matches('\n').count() + 1;
         let column = before[start..].chars().count() + 1;
-        let excerpt = text[start..].lines().next().unwrap_or_default().chars().take(EXCERPT).collect();
+        let excerpt = text[start..].lines().next().unwrap_or_default().chars().take(MAX_EXCERPT_CHARS).collect();
         Self { message: message.into(), line, column, excerpt }
     }
 }
@@ -35,41 +34,38 @@ impl CompileError {
 impl fmt::Display for CompileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "ERROR: <input>:{}:{}: {}", self.line, self.column, self.message)?;
-        if self.column <= EXCERPT {
+        if self.column <= MAX_EXCERPT_CHARS {
             write!(f, "\n | {}\n | {}^", self.excerpt, ".".repeat(self.column - 1))?;
         }
         Ok(())
     }
 }
 
-/// Why an expression has no value for these variables.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvaluationError {
-    /// A map or object has no such field.
+    /// A map or object has no such key.
     #[error("no such key: {0}")]
     NoSuchKey(String),
-    /// A list has no such item.
+    /// A list index is out of range.
     #[error("index out of bounds: {0}")]
     OutOfBounds(i64),
-    /// No form of the function takes values of these types; only values of the type `dyn` lead here.
+    /// No overload accepts these argument types. Only `dyn` values can cause this at runtime.
     #[error("no such overload: {0}")]
     NoSuchOverload(String),
-    /// A number left the range of its type.
     #[error("integer overflow")]
     Overflow,
-    /// An integer was divided by zero.
     #[error("division by zero")]
     DivisionByZero,
-    /// A function refused its arguments.
+    /// A function rejected its arguments.
     #[error("{0}")]
     Invalid(String),
-    /// The evaluation took more than it may.
-    #[error("call cost exceeds limit: the expression did more work than it may")]
+    /// The evaluation exceeded its cost budget.
+    #[error("call cost exceeds limit: the expression ran out of its cost budget")]
     OutOfBudget,
 }
 
 impl EvaluationError {
-    /// A function's refusal of its arguments.
+    /// Creates the error for invalid function arguments.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::Invalid(message.into())
     }

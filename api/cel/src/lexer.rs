@@ -1,13 +1,13 @@
-//! From characters to tokens.
+//! Splits source text into tokens.
 
 use crate::{CompileError, literal};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Token {
     Name(String),
-    /// A field's name between back quotes.
+    /// A field name in backticks.
     Quoted(String),
-    /// Digits, decimal or with `0x`; a sign may stand before it.
+    /// Decimal or `0x` digits, not yet parsed because a sign may precede them.
     Int(String),
     Uint(u64),
     Double(f64),
@@ -17,24 +17,24 @@ pub(crate) enum Token {
     End,
 }
 
-/// A token and the byte where it begins.
+/// A token and its byte offset.
 pub(crate) struct LocatedToken {
     pub(crate) token: Token,
     pub(crate) at: usize,
 }
 
-/// The longer ones first.
+/// Longer symbols come first so that they match first.
 const SYMBOLS: [&str; 25] = [
     "==", "!=", "<=", ">=", "&&", "||", "<", ">", "+", "-", "*", "/", "%", "!", "?", ":", ".", ",", "(", ")", "[", "]",
     "{", "}", "=",
 ];
 
-/// All tokens of a text, [`Token::End`] last.
+/// Tokenizes `text`. The last token is [`Token::End`].
 pub(crate) fn tokens(text: &str) -> Result<Vec<LocatedToken>, CompileError> {
     let mut lexer = Lexer { text, at: 0 };
     let mut tokens = Vec::new();
     loop {
-        lexer.skip_blanks();
+        lexer.skip_whitespace();
         let at = lexer.at;
         let token = lexer.token()?;
         let end = token == Token::End;
@@ -59,7 +59,7 @@ impl<'a> Lexer<'a> {
         CompileError::new(self.text, at, format!("Syntax error: {message}"))
     }
 
-    fn skip_blanks(&mut self) {
+    fn skip_whitespace(&mut self) {
         loop {
             let trimmed = self.rest().trim_start_matches([' ', '\t', '\n', '\r', '\u{c}']);
             self.at = self.text.len() - trimmed.len();
@@ -110,7 +110,7 @@ impl<'a> Lexer<'a> {
     fn number(&mut self) -> Result<Token, CompileError> {
         let start = self.at;
         let rest = self.rest();
-        let end = if rest.starts_with("0x") { hexadecimal(rest) } else { decimal(rest) };
+        let end = if rest.starts_with("0x") { hex_length(rest) } else { decimal_length(rest) };
         let digits = &rest[..end];
         self.at += end;
         let bad = || self.error(start, format!("invalid number {digits}"));
@@ -129,7 +129,7 @@ impl<'a> Lexer<'a> {
         Ok(Token::Int(digits.to_owned()))
     }
 
-    /// A string or bytes, if one begins here.
+    /// Reads a string or bytes literal, if one starts at the current position.
     fn string(&mut self) -> Result<Option<Token>, CompileError> {
         let start = self.at;
         let rest = self.rest();
@@ -145,29 +145,29 @@ impl<'a> Lexer<'a> {
         } else {
             literal::text(body, raw).map(Token::String)
         };
-        token.map(Some).map_err(|why| self.error(start, why))
+        token.map(Some).map_err(|reason| self.error(start, reason))
     }
 
-    /// What stands between the quotes.
+    /// Reads the text between the quotes.
     fn body(&mut self, prefix: usize, raw: bool) -> Result<&'a str, CompileError> {
         let start = self.at;
         let rest = &self.rest()[prefix..];
-        let one = &rest[..1];
-        let triple = one.repeat(3);
-        let quote: &str = if rest.starts_with(&triple) { &triple } else { one };
+        let single = &rest[..1];
+        let triple = single.repeat(3);
+        let quote: &str = if rest.starts_with(&triple) { &triple } else { single };
         let inner = &rest[quote.len()..];
-        let end = closing(inner, quote, raw).ok_or_else(|| self.error(start, "unterminated string"))?;
+        let end = find_closing_quote(inner, quote, raw).ok_or_else(|| self.error(start, "unterminated string"))?;
         self.at += prefix + quote.len() + end + quote.len();
         Ok(&inner[..end])
     }
 }
 
-fn hexadecimal(text: &str) -> usize {
+fn hex_length(text: &str) -> usize {
     text[2..].find(|char: char| !char.is_ascii_hexdigit()).map_or(text.len(), |end| end + 2)
 }
 
-/// How long the number at the start of the text is.
-fn decimal(text: &str) -> usize {
+/// Returns the length of the decimal number at the start of `text`.
+fn decimal_length(text: &str) -> usize {
     let digits = |from: usize| text[from..].bytes().take_while(u8::is_ascii_digit).count();
     let mut end = digits(0);
     if text[end..].starts_with('.') && digits(end + 1) > 0 {
@@ -183,8 +183,8 @@ fn decimal(text: &str) -> usize {
     end
 }
 
-/// Where the quote that ends a string stands. A string between single quotes ends on its line.
-fn closing(inner: &str, quote: &str, raw: bool) -> Option<usize> {
+/// Finds the closing quote. Only triple-quoted strings may span lines.
+fn find_closing_quote(inner: &str, quote: &str, raw: bool) -> Option<usize> {
     let mut escaped = false;
     for (at, char) in inner.char_indices() {
         if escaped {

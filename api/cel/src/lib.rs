@@ -1,4 +1,5 @@
-//! The Common Expression Language (CEL), as Kubernetes speaks it: a text becomes an [`Expression`] once, and is evaluated often.
+//! The Common Expression Language (CEL) as used by Kubernetes. Source text is compiled to an [`Expression`] once and
+//! evaluated many times.
 //!
 //! ```text
 //! text ── lexer ── parser (macros) ── checker (types, overloads) ──► Expression
@@ -7,42 +8,57 @@
 //!                                                                      Value
 //! ```
 //!
-//! Expressions come from users and run within writes, so nothing here panics, recurses without bound or runs for long:
+//! Expressions come from users and run on the API write path, so nothing here may panic, recurse without bound or run
+//! for long:
 //!
-//! - A text has at most [`MAX_TEXT`] characters and its tree at most [`MAX_DEPTH`] levels; the parser refuses more. Everything that
-//!   walks a tree is bounded by that.
-//! - Each step of an evaluation is paid from a [`Budget`]: one unit for a node, more for what grows with its operands. When it is
-//!   used up the evaluation ends with [`EvaluationError::OutOfBudget`]. A unit is some ten nanoseconds to a microsecond, so the
-//!   million that Kubernetes grants one expression is over well within a second.
-//! - Strings, lists and maps are paid for by their size as they are made, so the budget bounds memory too.
+//! - Source text is limited to [`MAX_TEXT`] characters and its syntax tree to [`MAX_DEPTH`] levels; the parser rejects
+//!   anything larger. This bounds every tree traversal.
+//! - Each evaluation step is charged to a [`Budget`]: one unit per node, more for operations that scale with their
+//!   operands. An exhausted budget ends the evaluation with [`EvaluationError::OutOfBudget`]. A unit takes between tens
+//!   of nanoseconds and a microsecond, so Kubernetes' limit of one million per expression is reached in well under a
+//!   second.
+//! - New strings, lists and maps are charged by size, so the budget also bounds memory.
 //!
-//! The language is a table: an [`Environment`] is a list of variables with their types and of [`Library`]s, rows of signature and
-//! code. The checker and the evaluator read the same rows. What belongs to one host, such as Kubernetes' quantities, is a library
-//! of that host; [`Opaque`] lets it bring values of its own.
+//! The language is table-driven: an [`Environment`] holds typed variables and [`Library`] tables that pair signatures
+//! with implementations. The checker and the evaluator read the same tables. Host-specific functions, such as
+//! Kubernetes quantities, live in a library of the host, which adds its own value types through [`Opaque`].
 //!
-//! No IO, no clock, no randomness: there is no `now()` in CEL.
+//! There is no I/O, clock or randomness: CEL has no `now()`.
 
-mod ast;
-mod budget;
-mod check;
-mod environment;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod error;
-mod estimate;
-mod evaluate;
-mod expression;
-mod functions;
-mod lexer;
 mod literal;
-mod macros;
-mod parser;
-mod signature;
 mod types;
+
+mod budget;
+mod lexer;
+
 mod value;
 
+mod ast;
+mod bindings;
+mod signature;
+
+mod code;
+mod functions;
+mod parser;
+
+mod environment;
+mod estimate;
+mod evaluate;
+
+mod check;
+
+mod expression;
+
+mod compat;
+
+pub use bindings::{Bindings, Variables};
 pub use budget::Budget;
 pub use environment::{Environment, EnvironmentBuilder};
 pub use error::{CompileError, EvaluationError};
-pub use expression::{Bindings, Expression, MAX_LEVELS, Variables};
+pub use expression::{Expression, MAX_LEVELS};
 pub use functions::{is_url, parse_duration, parse_semver, standard_libraries};
 pub use parser::{MAX_DEPTH, MAX_TEXT, RESERVED};
 pub use signature::{Arguments, Library, Overload, Row};

@@ -1,18 +1,18 @@
-//! Strings, bytes and their escapes.
+//! Decodes escape sequences in string and bytes literals.
 
-/// What an escape stands for: a character of text, or a byte.
+/// A decoded character or byte.
 enum Escaped {
     Char(char),
     Byte(u8),
 }
 
-/// The text that a literal's body stands for.
+/// Decodes the body of a string literal.
 pub(crate) fn text(body: &str, raw: bool) -> Result<String, String> {
     if raw {
         return Ok(body.to_owned());
     }
     let mut out = String::with_capacity(body.len());
-    each(body, |part| {
+    for_each_decoded(body, |part| {
         out.push(match part {
             Escaped::Char(char) => char,
             Escaped::Byte(byte) => char::from(byte),
@@ -21,23 +21,23 @@ pub(crate) fn text(body: &str, raw: bool) -> Result<String, String> {
     Ok(out)
 }
 
-/// The bytes that a literal's body stands for.
+/// Decodes the body of a bytes literal.
 pub(crate) fn bytes(body: &str, raw: bool) -> Result<Vec<u8>, String> {
     if raw {
         return Ok(body.as_bytes().to_vec());
     }
     let mut out = Vec::with_capacity(body.len());
-    each(body, |part| match part {
+    for_each_decoded(body, |part| match part {
         Escaped::Char(char) => out.extend_from_slice(char.encode_utf8(&mut [0; 4]).as_bytes()),
         Escaped::Byte(byte) => out.push(byte),
     })?;
     Ok(out)
 }
 
-fn each(body: &str, mut take: impl FnMut(Escaped)) -> Result<(), String> {
+fn for_each_decoded(body: &str, mut emit: impl FnMut(Escaped)) -> Result<(), String> {
     let mut rest = body.chars();
     while let Some(char) = rest.next() {
-        take(if char == '\\' { escape(&mut rest)? } else { Escaped::Char(char) });
+        emit(if char == '\\' { escape(&mut rest)? } else { Escaped::Char(char) });
     }
     Ok(())
 }
@@ -54,8 +54,8 @@ fn escape(rest: &mut std::str::Chars<'_>) -> Result<Escaped, String> {
         'v' => Escaped::Char('\u{b}'),
         '\\' | '\'' | '"' | '`' | '?' => Escaped::Char(char),
         'x' | 'X' => Escaped::Byte(byte(&digits(rest, 2)?, 16)?),
-        'u' => Escaped::Char(point(&digits(rest, 4)?)?),
-        'U' => Escaped::Char(point(&digits(rest, 8)?)?),
+        'u' => Escaped::Char(code_point(&digits(rest, 4)?)?),
+        'U' => Escaped::Char(code_point(&digits(rest, 8)?)?),
         '0'..='3' => Escaped::Byte(byte(&format!("{char}{}", digits(rest, 2)?), 8)?),
         other => return Err(format!("unknown escape sequence \\{other}")),
     })
@@ -70,7 +70,7 @@ fn byte(digits: &str, radix: u32) -> Result<u8, String> {
     u8::from_str_radix(digits, radix).map_err(|_| format!("invalid digits {digits:?} in escape sequence"))
 }
 
-fn point(digits: &str) -> Result<char, String> {
+fn code_point(digits: &str) -> Result<char, String> {
     let code = u32::from_str_radix(digits, 16).ok().and_then(char::from_u32);
-    code.ok_or_else(|| format!("{digits:?} is no code point"))
+    code.ok_or_else(|| format!("{digits:?} is not a valid code point"))
 }

@@ -1,4 +1,4 @@
-//! Functions as rows: a signature and what it does.
+//! Function tables: each row pairs a signature with an implementation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,16 +7,16 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{Budget, EvaluationError, Items, Opaque, Type, Value};
 
-/// A set of functions.
+/// A table of function overloads.
 pub type Library = &'static [Row];
 
-/// What a function does.
+/// The implementation of an overload.
 pub(crate) type Call = fn(&mut Arguments<'_>) -> Result<Value, EvaluationError>;
 
-/// What becomes of an argument that stands in the text as a constant; an error is told as the expression is compiled.
+/// Preprocesses a constant argument. An error is reported at compile time.
 pub(crate) type Prepare = fn(&Value) -> Result<Value, String>;
 
-/// One form of a function.
+/// The declaration of one overload.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
     signature: &'static str,
@@ -25,21 +25,21 @@ pub struct Row {
 }
 
 impl Row {
-    /// A form with that signature, such as `size(list<A>) -> int`, `string.trim() -> string` (a method) or
-    /// `sets::contains(list<A>, list<A>) -> bool` (a function with a dotted name). Capital letters stand for any type. Words that
-    /// are no types of the language are a host's.
+    /// Declares an overload with a signature such as `size(list<A>) -> int`, `string.trim() -> string` (a method) or
+    /// `sets::contains(list<A>, list<A>) -> bool` (a function with a dotted name). Capital letters are type parameters.
+    /// Names that are not CEL types are opaque host types.
     pub const fn new(signature: &'static str, call: fn(&mut Arguments<'_>) -> Result<Value, EvaluationError>) -> Self {
         Self { signature, call, prepare: None }
     }
 
-    /// The same, but the argument with that index, where it is a constant, goes through `prepare` once; the receiver counts.
+    /// Runs `prepare` once on the argument at `index` if it is a constant. The receiver counts as an argument.
     #[must_use]
     pub const fn prepared(self, index: usize, prepare: fn(&Value) -> Result<Value, String>) -> Self {
         Self { prepare: Some((index, prepare)), ..self }
     }
 }
 
-/// A row, read.
+/// An overload with its signature parsed.
 #[derive(Debug)]
 pub struct Overload {
     pub(crate) name: String,
@@ -51,12 +51,12 @@ pub struct Overload {
 }
 
 impl Overload {
-    pub(crate) fn read(row: &Row) -> Self {
-        let read = Reader { rest: row.signature }.overload(row);
-        read.unwrap_or_else(|| panic!("the signature {:?} cannot be read", row.signature))
+    pub(crate) fn parse(row: &Row) -> Self {
+        let parsed = SignatureParser { rest: row.signature }.overload(row);
+        parsed.unwrap_or_else(|| panic!("invalid function signature {:?}", row.signature))
     }
 
-    /// What the result is for arguments of these types; `None` if they do not fit.
+    /// Returns the result type for these argument types, or `None` if they do not match.
     pub(crate) fn result_for(&self, arguments: &[Type]) -> Option<Type> {
         if arguments.len() != self.parameters.len() {
             return None;
@@ -66,9 +66,10 @@ impl Overload {
         fits.then(|| substitute(&self.result, &bound))
     }
 
-    /// Whether it takes these values.
-    pub(crate) fn takes(&self, values: &[Value]) -> bool {
-        self.parameters.len() == values.len() && self.parameters.iter().zip(values).all(|(of, value)| is_of(value, of))
+    /// Whether the overload accepts these values.
+    pub(crate) fn accepts(&self, values: &[Value]) -> bool {
+        self.parameters.len() == values.len()
+            && self.parameters.iter().zip(values).all(|(ty, value)| matches_type(value, ty))
     }
 }
 
@@ -79,20 +80,20 @@ fn bind(parameter: &Type, found: &Type, bound: &mut TypeBindings) -> bool {
         (Type::Parameter(letter), found) => {
             let known = bound.remove(letter);
             // Anything can be compared with null.
-            let null = |of: &Type| matches!(of, Type::Null);
-            let agrees = known.as_ref().is_none_or(|known| null(known) || null(found) || known.agrees(found));
+            let null = |ty: &Type| matches!(ty, Type::Null);
+            let agrees = known.as_ref().is_none_or(|known| null(known) || null(found) || known.is_compatible(found));
             bound.insert(*letter, known.map_or_else(|| found.clone(), |known| known.join(found)));
             agrees
         }
         (Type::List(a), Type::List(b)) | (Type::Optional(a), Type::Optional(b)) => bind(a, b, bound),
         (Type::Map(k, v), Type::Map(l, w)) => bind(k, l, bound) && bind(v, w, bound),
         (Type::Map(k, _), Type::Object(_)) => bind(k, &Type::String, bound),
-        (parameter, found) => parameter.agrees(found),
+        (parameter, found) => parameter.is_compatible(found),
     }
 }
 
-fn substitute(of: &Type, bound: &TypeBindings) -> Type {
-    match of {
+fn substitute(ty: &Type, bound: &TypeBindings) -> Type {
+    match ty {
         Type::Parameter(letter) => bound.get(letter).cloned().unwrap_or(Type::Dyn),
         Type::List(item) => Type::list(substitute(item, bound)),
         Type::Optional(inner) => Type::optional(substitute(inner, bound)),
@@ -101,9 +102,9 @@ fn substitute(of: &Type, bound: &TypeBindings) -> Type {
     }
 }
 
-/// Whether a value is of a type, as far as choosing a form of a function goes: items are not looked at.
-fn is_of(value: &Value, of: &Type) -> bool {
-    match of {
+/// Whether a value matches a type for overload selection. Elements are not inspected.
+fn matches_type(value: &Value, ty: &Type) -> bool {
+    match ty {
         Type::Dyn | Type::Parameter(_) => true,
         Type::Null => matches!(value, Value::Null),
         Type::Bool => matches!(value, Value::Bool(_)),
@@ -122,11 +123,11 @@ fn is_of(value: &Value, of: &Type) -> bool {
     }
 }
 
-struct Reader {
+struct SignatureParser {
     rest: &'static str,
 }
 
-impl Reader {
+impl SignatureParser {
     fn overload(mut self, row: &Row) -> Option<Overload> {
         let (head, tail) = self.rest.rsplit_once(" -> ")?;
         let (before, inside) = head.strip_suffix(')')?.split_once('(')?;
@@ -134,20 +135,20 @@ impl Reader {
         let mut parameters = Vec::new();
         if let Some((receiver, _)) = method {
             self.rest = receiver;
-            parameters.push(self.one()?);
+            parameters.push(self.parse_type()?);
         }
         self.rest = inside;
         while !self.rest.is_empty() {
-            parameters.push(self.one()?);
+            parameters.push(self.parse_type()?);
             self.rest = self.rest.trim_start_matches([',', ' ']);
         }
         self.rest = tail;
-        let result = self.one()?;
+        let result = self.parse_type()?;
         let name = method.map_or(before, |(_, name)| name).replace("::", ".");
         Some(Overload { name, method: method.is_some(), parameters, result, call: row.call, prepare: row.prepare })
     }
 
-    fn one(&mut self) -> Option<Type> {
+    fn parse_type(&mut self) -> Option<Type> {
         let end = self.rest.find(|char: char| !char.is_ascii_alphanumeric() && char != '_').unwrap_or(self.rest.len());
         let (word, rest) = self.rest.split_at(end);
         self.rest = rest;
@@ -174,132 +175,125 @@ impl Reader {
         })
     }
 
-    /// What stands between the angles, or before the comma.
+    /// Parses the first type argument after `<`. With `comma`, a second one follows.
     fn inner(&mut self, comma: bool) -> Option<Type> {
         self.rest = self.rest.strip_prefix('<')?;
         if comma {
-            let one = self.one()?;
+            let ty = self.parse_type()?;
             self.rest = self.rest.trim_start_matches([',', ' ']);
-            return Some(one);
+            return Some(ty);
         }
         self.close()
     }
 
     fn close(&mut self) -> Option<Type> {
-        let one = self.one()?;
+        let ty = self.parse_type()?;
         self.rest = self.rest.strip_prefix('>')?;
-        Some(one)
+        Some(ty)
     }
 }
 
-/// What a function is called with: values of the types that its signature says, and the budget.
+/// The arguments of a call, which match the types in its signature, and the budget.
 pub struct Arguments<'a> {
-    /// The receiver, if it is a method, and the arguments.
+    /// The receiver (for a method), followed by the arguments.
     pub values: &'a [Value],
-    /// What the evaluation may still cost. A function pays for what it does beyond a few steps.
+    /// The remaining budget. A function must charge for any work beyond a few steps.
     pub budget: &'a mut Budget,
 }
 
 type EvaluationResult<T> = Result<T, EvaluationError>;
 
 impl<'a> Arguments<'a> {
-    pub(crate) fn wrong<T>(&self, index: usize) -> EvaluationResult<T> {
+    pub(crate) fn type_error<T>(&self, index: usize) -> EvaluationResult<T> {
         let found = self.values.get(index).map_or("nothing", Value::type_name);
         Err(EvaluationError::NoSuchOverload(format!("argument {index} is of type {found}")))
     }
 
-    /// An argument.
+    /// Returns the argument at `index`.
     pub fn value(&self, index: usize) -> EvaluationResult<&'a Value> {
         match self.values.get(index) {
             Some(value) => Ok(value),
-            None => self.wrong(index),
+            None => self.type_error(index),
         }
     }
 
-    /// A text, paid for.
+    /// Returns a string argument and charges for its length.
     pub fn text(&mut self, index: usize) -> EvaluationResult<&'a str> {
         match self.value(index)? {
             Value::String(text) => {
-                self.budget.take_bytes(text.len())?;
+                self.budget.charge_bytes(text.len())?;
                 Ok(text)
             }
-            _ => self.wrong(index),
+            _ => self.type_error(index),
         }
     }
 
-    /// Items; what is done with each is for the function to pay.
+    /// Returns a list argument. The caller must charge for processing its elements.
     pub fn list(&self, index: usize) -> EvaluationResult<&'a [Value]> {
         match self.value(index)? {
             Value::List(items) => Ok(items),
-            _ => self.wrong(index),
+            _ => self.type_error(index),
         }
     }
 
-    /// Bytes, paid for.
+    /// Returns a bytes argument and charges for its length.
     pub fn bytes(&mut self, index: usize) -> EvaluationResult<&'a [u8]> {
         match self.value(index)? {
             Value::Bytes(bytes) => {
-                self.budget.take_bytes(bytes.len())?;
+                self.budget.charge_bytes(bytes.len())?;
                 Ok(bytes)
             }
-            _ => self.wrong(index),
+            _ => self.type_error(index),
         }
     }
 
-    /// An integer.
     pub fn int(&self, index: usize) -> EvaluationResult<i64> {
-        if let Value::Int(number) = self.value(index)? { Ok(*number) } else { self.wrong(index) }
+        if let Value::Int(number) = self.value(index)? { Ok(*number) } else { self.type_error(index) }
     }
 
-    /// An integer without a sign.
     pub fn uint(&self, index: usize) -> EvaluationResult<u64> {
-        if let Value::Uint(number) = self.value(index)? { Ok(*number) } else { self.wrong(index) }
+        if let Value::Uint(number) = self.value(index)? { Ok(*number) } else { self.type_error(index) }
     }
 
-    /// A floating-point number.
     pub fn double(&self, index: usize) -> EvaluationResult<f64> {
-        if let Value::Double(number) = self.value(index)? { Ok(*number) } else { self.wrong(index) }
+        if let Value::Double(number) = self.value(index)? { Ok(*number) } else { self.type_error(index) }
     }
 
-    /// A flag.
     pub fn bool(&self, index: usize) -> EvaluationResult<bool> {
-        if let Value::Bool(flag) = self.value(index)? { Ok(*flag) } else { self.wrong(index) }
+        if let Value::Bool(flag) = self.value(index)? { Ok(*flag) } else { self.type_error(index) }
     }
 
-    /// A span of time.
     pub fn duration(&self, index: usize) -> EvaluationResult<SignedDuration> {
-        if let Value::Duration(span) = self.value(index)? { Ok(*span) } else { self.wrong(index) }
+        if let Value::Duration(span) = self.value(index)? { Ok(*span) } else { self.type_error(index) }
     }
 
-    /// A point in time.
     pub fn timestamp(&self, index: usize) -> EvaluationResult<Timestamp> {
-        if let Value::Timestamp(at) = self.value(index)? { Ok(*at) } else { self.wrong(index) }
+        if let Value::Timestamp(at) = self.value(index)? { Ok(*at) } else { self.type_error(index) }
     }
 
-    /// An optional.
     pub fn optional(&self, index: usize) -> EvaluationResult<Option<&'a Value>> {
-        if let Value::Optional(value) = self.value(index)? { Ok(value.as_deref()) } else { self.wrong(index) }
+        if let Value::Optional(value) = self.value(index)? { Ok(value.as_deref()) } else { self.type_error(index) }
     }
 
-    /// A host's value.
+    /// Returns an argument of an opaque host type.
     pub fn opaque<T: Opaque>(&self, index: usize) -> EvaluationResult<&'a T> {
         match self.value(index)?.as_opaque() {
             Some(value) => Ok(value),
-            None => self.wrong(index),
+            None => self.type_error(index),
         }
     }
 
-    /// A new text, paid for.
-    pub fn give(&mut self, text: impl Into<Arc<str>>) -> EvaluationResult<Value> {
+    /// Returns a new string value and charges for its length.
+    pub fn return_string(&mut self, text: impl Into<Arc<str>>) -> EvaluationResult<Value> {
         let text = text.into();
-        self.budget.take_bytes(text.len())?;
+        self.budget.charge_bytes(text.len())?;
         Ok(Value::String(text))
     }
 
-    /// A new list, paid for.
-    pub fn give_list(&mut self, items: impl IntoIterator<Item = Value>) -> EvaluationResult<Value> {
+    /// Returns a new list value and charges for its length.
+    pub fn return_list(&mut self, items: impl IntoIterator<Item = Value>) -> EvaluationResult<Value> {
         let items: Items = items.into_iter().collect();
-        self.budget.take_items(items.len())?;
+        self.budget.charge_items(items.len())?;
         Ok(Value::List(items))
     }
 }

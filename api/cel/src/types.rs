@@ -1,4 +1,4 @@
-//! Types: what the checker knows of a value before there is one.
+//! Static types and size bounds used by the checker.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,126 +7,114 @@ use std::sync::Arc;
 /// The type of an expression.
 #[derive(Clone, Debug)]
 pub enum Type {
-    /// Known when it runs.
+    /// Known only at runtime.
     Dyn,
-    /// Only `null`.
     Null,
-    /// `true` or `false`.
     Bool,
-    /// 64 bits with a sign.
+    /// 64-bit signed integer.
     Int,
-    /// 64 bits without.
+    /// 64-bit unsigned integer.
     Uint,
-    /// IEEE 754, 64 bits.
+    /// 64-bit IEEE 754 floating-point number.
     Double,
-    /// Text; sizes and indexes are in code points.
+    /// Sizes and indexes count code points.
     String,
-    /// Bytes.
     Bytes,
-    /// A span of time.
     Duration,
-    /// A point in time.
     Timestamp,
-    /// A type as a value.
+    /// The type of type values.
     Type,
-    /// Items of one type.
     List(Arc<Type>),
-    /// Keys of one type to values of one type.
     Map(Arc<Type>, Arc<Type>),
-    /// A value, or none.
     Optional(Arc<Type>),
-    /// Fields with a type each.
     Object(Arc<ObjectType>),
-    /// A host's own values.
+    /// A type defined by the host.
     Opaque(Arc<str>),
-    /// In signatures: any type, the same wherever the letter stands.
+    /// A type parameter in a signature, identified by its letter.
     Parameter(u8),
 }
 
-/// An object's fields.
+/// An object type with named fields.
 #[derive(Debug, Default)]
 pub struct ObjectType {
-    /// What errors call it.
+    /// The name used in error messages.
     pub name: String,
-    /// The fields by name, as expressions write them.
+    /// Fields, keyed by the name that expressions use.
     pub fields: BTreeMap<String, Field>,
 }
 
-/// A field of an object.
 #[derive(Clone, Debug)]
 pub struct Field {
-    /// What it holds.
+    /// The field's type.
     pub of: Type,
-    /// How large that can be.
+    /// Upper bound on the size of the field's value.
     pub size: Size,
 }
 
-/// How large a value can be, as far as that is known.
+/// Upper bounds on the size of a value, where known.
 #[derive(Clone, Debug, Default)]
 pub struct Size {
-    /// At most so many bytes of a string, items of a list or entries of a map.
+    /// Maximum number of string bytes, list elements or map entries.
     pub most: Option<u64>,
-    /// The size of each item of a list or value of a map.
+    /// Size bound of each list element or map value.
     pub items: Option<Arc<Size>>,
 }
 
 impl Size {
-    /// Of a value with at most so many items, of whatever size.
-    pub(crate) fn of_items(most: Option<u64>) -> Self {
-        Self { most, items: None }
+    /// Returns a bound on the element count only; elements may have any size.
+    pub(crate) fn with_max_len(max: Option<u64>) -> Self {
+        Self { most: max, items: None }
     }
 
-    /// That of an item.
+    /// Returns the size bound of an element.
     pub(crate) fn item(&self) -> Self {
         self.items.as_deref().cloned().unwrap_or_default()
     }
 }
 
 impl Field {
-    /// A field of that type and any size.
-    pub fn new(of: Type) -> Self {
-        Self { of, size: Size::default() }
+    /// Creates a field with no size bound.
+    pub fn new(ty: Type) -> Self {
+        Self { of: ty, size: Size::default() }
     }
 }
 
 impl Type {
-    /// A list of such items.
-    pub fn list(of: Type) -> Self {
-        Self::List(Arc::new(of))
+    pub fn list(element: Type) -> Self {
+        Self::List(Arc::new(element))
     }
 
-    /// How many types are nested in it, this one included. An object is one: its fields were there before any expression.
+    /// Returns the nesting depth of the type. An object counts as one level, because expressions cannot add to its
+    /// fields.
     pub(crate) fn depth(&self) -> usize {
         1 + match self {
-            Self::List(of) | Self::Optional(of) => of.depth(),
+            Self::List(inner) | Self::Optional(inner) => inner.depth(),
             Self::Map(key, value) => key.depth().max(value.depth()),
             _ => 0,
         }
     }
 
-    /// A map with text as keys.
+    /// Returns a map type with string keys.
     pub fn map(to: Type) -> Self {
         Self::Map(Arc::new(Self::String), Arc::new(to))
     }
 
-    /// Such a value or none.
-    pub fn optional(of: Type) -> Self {
-        Self::Optional(Arc::new(of))
+    pub fn optional(inner: Type) -> Self {
+        Self::Optional(Arc::new(inner))
     }
 
-    /// An object with these fields.
     pub fn object(name: &str, fields: impl IntoIterator<Item = (&'static str, Type)>) -> Self {
-        let fields = fields.into_iter().map(|(name, of)| (name.to_owned(), Field::new(of))).collect();
+        let fields = fields.into_iter().map(|(name, ty)| (name.to_owned(), Field::new(ty))).collect();
         Self::Object(Arc::new(ObjectType { name: name.to_owned(), fields }))
     }
 
-    /// Whether a value of this type can be one of the other: the same where all is known, and where it is not, perhaps.
-    pub fn agrees(&self, other: &Self) -> bool {
+    /// Whether the two types are compatible: equal where both are known, with `dyn` matching anything.
+    pub fn is_compatible(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Dyn | Self::Parameter(_), _) | (_, Self::Dyn | Self::Parameter(_)) => true,
             (Self::Null, other) | (other, Self::Null) => other.may_be_null(),
-            (Self::List(a), Self::List(b)) | (Self::Optional(a), Self::Optional(b)) => a.agrees(b),
-            (Self::Map(k, v), Self::Map(l, w)) => k.agrees(l) && v.agrees(w),
+            (Self::List(a), Self::List(b)) | (Self::Optional(a), Self::Optional(b)) => a.is_compatible(b),
+            (Self::Map(k, v), Self::Map(l, w)) => k.is_compatible(l) && v.is_compatible(w),
             (Self::Object(a), Self::Object(b)) => Arc::ptr_eq(a, b) || a.name == b.name,
             (Self::Opaque(a), Self::Opaque(b)) => a == b,
             _ => std::mem::discriminant(self) == std::mem::discriminant(other),
@@ -137,7 +125,7 @@ impl Type {
         matches!(self, Self::Null | Self::Object(_) | Self::Opaque(_) | Self::Duration | Self::Timestamp)
     }
 
-    /// What is known of a value that is of one of two types.
+    /// Returns the most specific type that covers both types.
     pub fn join(self, other: &Self) -> Self {
         match (&self, other) {
             (Self::Null, _) => other.clone(),
@@ -178,9 +166,9 @@ impl fmt::Display for Type {
             Self::Duration => "google.protobuf.Duration",
             Self::Timestamp => "google.protobuf.Timestamp",
             Self::Type => "type",
-            Self::List(of) => return write!(f, "list({of})"),
+            Self::List(inner) => return write!(f, "list({inner})"),
             Self::Map(key, value) => return write!(f, "map({key}, {value})"),
-            Self::Optional(of) => return write!(f, "optional_type({of})"),
+            Self::Optional(inner) => return write!(f, "optional_type({inner})"),
             Self::Object(object) => &object.name,
             Self::Opaque(name) => name,
             Self::Parameter(letter) => return write!(f, "{}", char::from(*letter)),

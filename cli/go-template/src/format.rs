@@ -1,14 +1,15 @@
-//! Values as text: as Go's `fmt` writes them, and safe for other languages.
+//! Formats values as Go's `fmt` does, and escapes text for HTML, JavaScript and URLs.
 
 use serde_json::{Number, Value};
 
-use crate::functions::Data;
-use crate::quoted::{is_seen, quoted};
+use crate::data::Data;
+use crate::quoted::{is_printable, quoted};
 
-/// Go writes fractions of more digits before the point with an exponent, and those below a ten-thousandth.
-const MOST_DIGITS: usize = 6;
+/// Go switches to exponent notation for floats with more than this many digits before the point, and for those below
+/// 0.0001.
+const MAX_PLAIN_DIGITS: usize = 6;
 
-/// What Go calls the type of a JSON value.
+/// Returns the Go type name of a JSON value.
 pub(crate) fn type_of(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",
@@ -21,55 +22,55 @@ pub(crate) fn type_of(value: &Value) -> &'static str {
     }
 }
 
-/// As `%v` has it.
-pub(crate) fn plain(value: &Value) -> String {
+/// Formats a value as `%v` does.
+pub(crate) fn format_value(value: &Value) -> String {
     Directive { verb: 'v', ..Directive::default() }.write(value)
 }
 
-/// With a space between two values of which neither is a text.
+/// Go's `print`: adds a space between two values if neither is a string.
 pub(crate) fn print(values: &[Data<'_>]) -> String {
     let mut text = String::new();
-    let mut before_is_text = true;
+    let mut previous_is_string = true;
     for value in values {
-        if !before_is_text && !value.is_string() {
+        if !previous_is_string && !value.is_string() {
             text.push(' ');
         }
-        before_is_text = value.is_string();
-        text.push_str(&plain(value));
+        previous_is_string = value.is_string();
+        text.push_str(&format_value(value));
     }
     text
 }
 
 pub(crate) fn println(values: &[Data<'_>]) -> String {
-    let words: Vec<String> = values.iter().map(|value| plain(value)).collect();
+    let words: Vec<String> = values.iter().map(|value| format_value(value)).collect();
     words.join(" ") + "\n"
 }
 
-/// `%-10s`: how one value is written.
+/// A `printf` directive such as `%-10s`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Directive {
-    is_left: bool,
-    /// What stands in the place of a minus.
+    left_align: bool,
+    /// The character printed before a non-negative number: `+` or a space.
     sign: Option<char>,
-    has_zeros: bool,
-    /// As in a program.
-    is_sharp: bool,
+    zero_pad: bool,
+    /// The `#` flag, which selects Go syntax.
+    alternate: bool,
     width: usize,
     precision: Option<usize>,
     verb: char,
 }
 
-/// The widest that a value is filled up to, and the most digits.
-const WIDEST: usize = 1_000;
+/// The upper limit for width and precision.
+const MAX_WIDTH: usize = 1_000;
 
-/// What is wrong with a pattern stands in the text, as in Go.
+/// As in Go, errors in the format string are written to the output.
 pub(crate) fn printf(pattern: &str, values: &[Data<'_>]) -> String {
     let mut text = String::new();
     let mut values = values.iter();
     let mut rest = pattern;
     while let Some((before, after)) = rest.split_once('%') {
         text.push_str(before);
-        let (directive, after) = Directive::read(after);
+        let (directive, after) = Directive::parse(after);
         rest = after;
         match directive.map(|directive| (directive, directive.verb)) {
             None => text.push_str("%!(NOVERB)"),
@@ -81,21 +82,22 @@ pub(crate) fn printf(pattern: &str, values: &[Data<'_>]) -> String {
         }
     }
     text.push_str(rest);
-    let extra: Vec<String> = values.map(|value| format!("{}={}", type_of(value), plain(value))).collect();
+    let extra: Vec<String> = values.map(|value| format!("{}={}", type_of(value), format_value(value))).collect();
     if extra.is_empty() { text } else { format!("{text}%!(EXTRA {})", extra.join(", ")) }
 }
 
 impl Directive {
-    /// The directive behind a `%`, if it is whole, and what follows.
-    fn read(text: &str) -> (Option<Directive>, &str) {
+    /// Parses the directive after a `%` and returns it with the remaining text. The directive is `None` if it has no
+    /// verb.
+    fn parse(text: &str) -> (Option<Directive>, &str) {
         let mut directive = Directive::default();
         let flags = text.len() - text.trim_start_matches(['-', '+', '0', '#', ' ']).len();
         for flag in text[..flags].chars() {
             match flag {
-                '-' => directive.is_left = true,
+                '-' => directive.left_align = true,
                 '+' | ' ' => directive.sign = Some(flag),
-                '0' => directive.has_zeros = true,
-                _ => directive.is_sharp = true,
+                '0' => directive.zero_pad = true,
+                _ => directive.alternate = true,
             }
         }
         let (width, rest) = digits(&text[flags..]);
@@ -108,16 +110,16 @@ impl Directive {
             }
             None => rest,
         };
-        let mut letters = rest.chars();
-        match letters.next() {
-            Some(verb) => (Some(Directive { verb, ..directive }), letters.as_str()),
+        let mut chars = rest.chars();
+        match chars.next() {
+            Some(verb) => (Some(Directive { verb, ..directive }), chars.as_str()),
             None => (None, ""),
         }
     }
 
     fn write(self, value: &Value) -> String {
         match value {
-            _ if self.verb == 'T' => self.fill(type_of(value)),
+            _ if self.verb == 'T' => self.pad(type_of(value)),
             Value::Array(items) => {
                 let items: Vec<String> = items.iter().map(|item| self.write(item)).collect();
                 format!("[{}]", items.join(" "))
@@ -128,22 +130,22 @@ impl Directive {
                     fields.iter().map(|(name, value)| format!("{}:{}", key(name), self.write(value))).collect();
                 format!("map[{}]", fields.join(" "))
             }
-            single => match self.single(single) {
-                Some(text) => self.fill(&text),
-                None => self.refuse(value),
+            scalar => match self.format_scalar(scalar) {
+                Some(text) => self.pad(&text),
+                None => self.bad_verb(value),
             },
         }
     }
 
-    /// `%!d(string=web)`
-    fn refuse(self, value: &Value) -> String {
+    /// Formats Go's bad-verb marker, such as `%!d(string=web)`.
+    fn bad_verb(self, value: &Value) -> String {
         match value {
             Value::Null => format!("%!{}(<nil>)", self.verb),
-            value => format!("%!{}({}={})", self.verb, type_of(value), plain(value)),
+            value => format!("%!{}({}={})", self.verb, type_of(value), format_value(value)),
         }
     }
 
-    fn single(self, value: &Value) -> Option<String> {
+    fn format_scalar(self, value: &Value) -> Option<String> {
         match (value, self.verb) {
             (Value::Null, 'v') => Some("<nil>".to_owned()),
             (Value::Bool(value), 'v' | 't') => Some(value.to_string()),
@@ -153,7 +155,7 @@ impl Directive {
                 Some(match self.verb {
                     'x' => text.bytes().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}")),
                     'q' => quoted(&text),
-                    'v' if self.is_sharp => quoted(&text),
+                    'v' if self.alternate => quoted(&text),
                     _ => text,
                 })
             }
@@ -164,116 +166,116 @@ impl Directive {
     fn number(self, number: &Number) -> Option<String> {
         let digits = self.precision.unwrap_or(6);
         let text = match (number.as_i64(), number.as_f64().unwrap_or_default(), self.verb) {
-            (Some(whole), _, 'd' | 'v') => whole.to_string(),
+            (Some(integer), _, 'd' | 'v') => integer.to_string(),
             (None, _, 'd' | 'v') if number.is_u64() => number.to_string(),
-            (Some(whole), _, 'x' | 'X' | 'o' | 'b') => {
-                let size = whole.unsigned_abs();
-                let written = match self.verb {
+            (Some(integer), _, 'x' | 'X' | 'o' | 'b') => {
+                let size = integer.unsigned_abs();
+                let formatted = match self.verb {
                     'x' => format!("{size:x}"),
                     'X' => format!("{size:X}"),
                     'o' => format!("{size:o}"),
                     _ => format!("{size:b}"),
                 };
-                if whole < 0 { format!("-{written}") } else { written }
+                if integer < 0 { format!("-{formatted}") } else { formatted }
             }
-            (Some(whole), _, 'c' | 'q' | 'U') => {
-                let letter = u32::try_from(whole).ok().and_then(char::from_u32)?;
+            (Some(integer), _, 'c' | 'q' | 'U') => {
+                let ch = u32::try_from(integer).ok().and_then(char::from_u32)?;
                 match self.verb {
-                    'c' => letter.to_string(),
-                    'q' => format!("'{letter}'"),
-                    _ => format!("U+{whole:04X}"),
+                    'c' => ch.to_string(),
+                    'q' => format!("'{ch}'"),
+                    _ => format!("U+{integer:04X}"),
                 }
             }
-            (None, fraction, 'f' | 'F') => format!("{fraction:.digits$}"),
-            (None, fraction, 'e') => exponent(&format!("{fraction:.digits$e}")),
-            (None, fraction, 'v' | 'g') => general(fraction, self.precision),
+            (None, float, 'f' | 'F') => format!("{float:.digits$}"),
+            (None, float, 'e') => exponent(&format!("{float:.digits$e}")),
+            (None, float, 'v' | 'g') => general(float, self.precision),
             _ => return None,
         };
         let sign = self.sign.filter(|_| !text.starts_with('-'));
         Some(sign.into_iter().chain(text.chars()).collect())
     }
 
-    fn fill(self, text: &str) -> String {
-        let missing = self.width.saturating_sub(text.chars().count());
-        if self.is_left {
-            return text.to_owned() + &" ".repeat(missing);
+    fn pad(self, text: &str) -> String {
+        let padding = self.width.saturating_sub(text.chars().count());
+        if self.left_align {
+            return text.to_owned() + &" ".repeat(padding);
         }
-        if !self.has_zeros {
-            return " ".repeat(missing) + text;
+        if !self.zero_pad {
+            return " ".repeat(padding) + text;
         }
         let (sign, digits) = text.split_at(usize::from(text.starts_with(['-', '+'])));
-        format!("{sign}{}{digits}", "0".repeat(missing))
+        format!("{sign}{}{digits}", "0".repeat(padding))
     }
 }
 
-/// `1.5`, `1e+21`: with as many digits as it needs, or as are wanted.
-fn general(fraction: f64, wanted: Option<usize>) -> String {
-    let written = match wanted {
-        Some(wanted) => {
-            let behind = wanted.max(1) - 1;
-            format!("{fraction:.behind$e}")
+/// Formats a float as `%g` does (`1.5`, `1e+21`), with the given number of significant digits or as few as needed.
+fn general(float: f64, precision: Option<usize>) -> String {
+    let formatted = match precision {
+        Some(precision) => {
+            let decimals = precision.max(1) - 1;
+            format!("{float:.decimals$e}")
         }
-        None => format!("{fraction:e}"),
+        None => format!("{float:e}"),
     };
-    let (digits, power) = written.split_once('e').unwrap_or((&written, "0"));
+    let (digits, power) = formatted.split_once('e').unwrap_or((&formatted, "0"));
     let power: i32 = power.parse().unwrap_or_default();
-    let most = i32::try_from(wanted.unwrap_or(MOST_DIGITS).max(1)).unwrap_or(i32::MAX);
-    if power < -4 || power >= most {
+    let max_digits = i32::try_from(precision.unwrap_or(MAX_PLAIN_DIGITS).max(1)).unwrap_or(i32::MAX);
+    if power < -4 || power >= max_digits {
         let is_whole = !digits.contains('.');
         let short = if is_whole { digits } else { digits.trim_end_matches('0').trim_end_matches('.') };
         return exponent(&format!("{short}e{power}"));
     }
-    // Rounded to the digits that are wanted, it is written without an exponent.
-    written.parse::<f64>().unwrap_or(fraction).to_string()
+    // Print the rounded value without an exponent.
+    formatted.parse::<f64>().unwrap_or(float).to_string()
 }
 
-/// Go's exponents have a sign and two digits.
-fn exponent(written: &str) -> String {
-    let (digits, power) = written.split_once('e').unwrap_or((written, "0"));
+/// Rewrites an exponent in Go's form, with a sign and at least two digits.
+fn exponent(formatted: &str) -> String {
+    let (digits, power) = formatted.split_once('e').unwrap_or((formatted, "0"));
     let (sign, power) = power.strip_prefix('-').map_or(('+', power), |power| ('-', power));
     format!("{digits}e{sign}{power:0>2}")
 }
 
-/// For a page.
+/// Escapes text for HTML.
 pub(crate) fn html(text: &str) -> String {
-    let written = |letter: char| match letter {
+    let escape = |ch: char| match ch {
         '<' => "&lt;".to_owned(),
         '>' => "&gt;".to_owned(),
         '&' => "&amp;".to_owned(),
         '"' => "&#34;".to_owned(),
         '\'' => "&#39;".to_owned(),
         '\0' => "\u{fffd}".to_owned(),
-        letter => letter.to_string(),
+        ch => ch.to_string(),
     };
-    text.chars().map(written).collect()
+    text.chars().map(escape).collect()
 }
 
-/// For a text of JavaScript.
+/// Escapes text for a JavaScript string.
 pub(crate) fn js(text: &str) -> String {
-    let written = |letter: char| match letter {
-        '\\' | '\'' | '"' => format!("\\{letter}"),
-        letter if matches!(letter, '<' | '>' | '&' | '=') || !is_seen(letter) => {
-            format!("\\u{:04X}", u32::from(letter))
+    let escape = |ch: char| match ch {
+        '\\' | '\'' | '"' => format!("\\{ch}"),
+        ch if matches!(ch, '<' | '>' | '&' | '=') || !is_printable(ch) => {
+            format!("\\u{:04X}", u32::from(ch))
         }
-        letter => letter.to_string(),
+        ch => ch.to_string(),
     };
-    text.chars().map(written).collect()
+    text.chars().map(escape).collect()
 }
 
-/// For the query of a URL.
+/// Escapes text for a URL query.
 pub(crate) fn query(text: &str) -> String {
-    let written = |byte: u8| match byte {
+    let escape = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => char::from(byte).to_string(),
         b' ' => "+".to_owned(),
         byte => format!("%{byte:02X}"),
     };
-    text.bytes().map(written).collect()
+    text.bytes().map(escape).collect()
 }
 
-/// A number at the beginning, and what follows.
+/// Parses leading digits and returns the number with the remaining text.
 fn digits(text: &str) -> (Option<usize>, &str) {
-    let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let rest = text.trim_start_matches(|ch: char| ch.is_ascii_digit());
     let digits = &text[..text.len() - rest.len()];
-    let number = (!digits.is_empty()).then(|| digits.parse().unwrap_or(WIDEST).min(WIDEST));
+    let number = (!digits.is_empty()).then(|| digits.parse().unwrap_or(MAX_WIDTH).min(MAX_WIDTH));
     (number, rest)
 }

@@ -1,4 +1,4 @@
-//! The functions that a template may use, but for `and` and `or`, which do not look at all their arguments ([`crate::run`]).
+//! The built-in template functions. `and` and `or` short-circuit, so [`crate::run`] evaluates them.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -7,10 +7,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::format::{self, plain, type_of};
-
-/// A value of the object, of the template, or made by a function.
-pub(crate) type Data<'a> = Cow<'a, Value>;
+use crate::data::Data;
+use crate::format::{self, format_value, type_of};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Function {
@@ -59,28 +57,27 @@ const NAMES: [(&str, Function); 20] = [
     ("base64decode", Function::Base64decode),
 ];
 
-/// What a function cannot do with its arguments.
+/// An error from a template function.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// Too few, or too many.
+    /// Too few or too many arguments.
     #[error("wrong number of args: want {0}")]
     Count(&'static str),
-    /// Of a value that has no length, no items, no order.
-    #[error("it does not work with {0}")]
+    /// The function does not support a value of this type.
+    #[error("unsupported argument type {0}")]
     Type(&'static str),
-    /// Behind the end, or before the beginning.
     #[error("index out of range: {0}")]
     Range(i64),
-    /// Such as a number and a text.
+    /// The operands have different types, such as a number and a string.
     #[error("incompatible types for comparison: {0} and {1}")]
     Incompatible(&'static str, &'static str),
-    /// No base64, or no text inside.
+    /// The input is not valid base64, or does not decode to UTF-8.
     #[error("base64 decode failed")]
     Base64,
 }
 
 impl Function {
-    pub(crate) fn named(name: &str) -> Option<Function> {
+    pub(crate) fn from_name(name: &str) -> Option<Function> {
         NAMES.iter().find(|(known, _)| *known == name).map(|(_, function)| *function)
     }
 
@@ -89,54 +86,54 @@ impl Function {
     }
 
     pub(crate) fn call<'a>(self, arguments: Vec<Data<'a>>) -> Result<Data<'a>, CallError> {
-        let made = |value: Value| Ok(Cow::Owned(value));
+        let owned = |value: Value| Ok(Cow::Owned(value));
         match self {
             Function::Index => {
-                let (first, keys) = split(arguments)?;
+                let (first, keys) = split_first(arguments)?;
                 keys.iter().try_fold(first, |value, key| index(value, key))
             }
             Function::Exists => {
-                let (first, keys) = split(arguments)?;
-                made(keys.iter().try_fold(first, |value, key| item(value, key)).is_some().into())
+                let (first, keys) = split_first(arguments)?;
+                owned(keys.iter().try_fold(first, |value, key| item(value, key)).is_some().into())
             }
             Function::Slice => slice(&arguments),
-            Function::Len => made(length(one(&arguments)?)?.into()),
-            Function::Print => made(format::print(&arguments).into()),
-            Function::Println => made(format::println(&arguments).into()),
+            Function::Len => owned(length(one_argument(&arguments)?)?.into()),
+            Function::Print => owned(format::print(&arguments).into()),
+            Function::Println => owned(format::println(&arguments).into()),
             Function::Printf => {
-                let (first, arguments) = split(arguments)?;
+                let (first, arguments) = split_first(arguments)?;
                 let pattern = first.as_str().ok_or(CallError::Type(type_of(&first)))?;
-                made(format::printf(pattern, &arguments).into())
+                owned(format::printf(pattern, &arguments).into())
             }
-            Function::Html => made(format::html(&text(&arguments)).into()),
-            Function::Js => made(format::js(&text(&arguments)).into()),
-            Function::Urlquery => made(format::query(&text(&arguments)).into()),
+            Function::Html => owned(format::html(&stringify(&arguments)).into()),
+            Function::Js => owned(format::js(&stringify(&arguments)).into()),
+            Function::Urlquery => owned(format::query(&stringify(&arguments)).into()),
             Function::Base64decode => {
-                let decoded = STANDARD.decode(one(&arguments)?.as_str().unwrap_or_default());
+                let decoded = STANDARD.decode(one_argument(&arguments)?.as_str().unwrap_or_default());
                 let text = decoded.ok().and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(CallError::Base64)?;
-                made(text.into())
+                owned(text.into())
             }
-            Function::Not => made((!is_true(one(&arguments)?)).into()),
+            Function::Not => owned((!is_true(one_argument(&arguments)?)).into()),
             Function::Eq => {
-                let (first, others) = split(arguments)?;
+                let (first, others) = split_first(arguments)?;
                 if others.is_empty() {
                     return Err(CallError::Count("at least 2"));
                 }
-                let equal = others.iter().map(|other| equals(&first, other)).collect::<Result<Vec<_>, _>>()?;
-                made(equal.contains(&true).into())
+                let equal = others.iter().map(|right| equals(&first, right)).collect::<Result<Vec<_>, _>>()?;
+                owned(equal.contains(&true).into())
             }
-            Function::Ne => two(&arguments).and_then(|(one, other)| made((!equals(one, other)?).into())),
-            Function::Lt => made((order(&arguments)? == Ordering::Less).into()),
-            Function::Le => made((order(&arguments)? != Ordering::Greater).into()),
-            Function::Gt => made((order(&arguments)? == Ordering::Greater).into()),
-            Function::Ge => made((order(&arguments)? != Ordering::Less).into()),
-            // Whoever runs templates does not come here with these two.
+            Function::Ne => two_arguments(&arguments).and_then(|(left, right)| owned((!equals(left, right)?).into())),
+            Function::Lt => owned((order(&arguments)? == Ordering::Less).into()),
+            Function::Le => owned((order(&arguments)? != Ordering::Greater).into()),
+            Function::Gt => owned((order(&arguments)? == Ordering::Greater).into()),
+            Function::Ge => owned((order(&arguments)? != Ordering::Less).into()),
+            // Not reached in a valid call: the evaluator handles these two itself.
             Function::And | Function::Or => Err(CallError::Count("at least 1")),
         }
     }
 }
 
-/// What is nothing, zero or empty is false.
+/// Go's truthiness: null, zero and empty values are false.
 pub(crate) fn is_true(value: &Value) -> bool {
     match value {
         Value::Null => false,
@@ -148,7 +145,7 @@ pub(crate) fn is_true(value: &Value) -> bool {
     }
 }
 
-fn split(mut arguments: Vec<Data<'_>>) -> Result<(Data<'_>, Vec<Data<'_>>), CallError> {
+fn split_first(mut arguments: Vec<Data<'_>>) -> Result<(Data<'_>, Vec<Data<'_>>), CallError> {
     if arguments.is_empty() {
         return Err(CallError::Count("at least 1"));
     }
@@ -156,25 +153,25 @@ fn split(mut arguments: Vec<Data<'_>>) -> Result<(Data<'_>, Vec<Data<'_>>), Call
     arguments.pop().map(|first| (first, rest)).ok_or(CallError::Count("at least 1"))
 }
 
-fn one<'v>(arguments: &'v [Data<'_>]) -> Result<&'v Value, CallError> {
+fn one_argument<'v>(arguments: &'v [Data<'_>]) -> Result<&'v Value, CallError> {
     if let [only] = arguments { Ok(only) } else { Err(CallError::Count("1")) }
 }
 
-fn two<'v>(arguments: &'v [Data<'_>]) -> Result<(&'v Value, &'v Value), CallError> {
-    if let [one, other] = arguments { Ok((one, other)) } else { Err(CallError::Count("2")) }
+fn two_arguments<'v>(arguments: &'v [Data<'_>]) -> Result<(&'v Value, &'v Value), CallError> {
+    if let [left, right] = arguments { Ok((left, right)) } else { Err(CallError::Count("2")) }
 }
 
-/// A single text as it is, all else as `print` writes it.
-fn text(arguments: &[Data<'_>]) -> String {
+/// Converts arguments to a string: a single one by itself, several as `print` joins them.
+fn stringify(arguments: &[Data<'_>]) -> String {
     match arguments {
         [only] => {
             if only.is_null() {
                 "<no value>".to_owned()
             } else {
-                plain(only)
+                format_value(only)
             }
         }
-        several => format::print(several),
+        arguments => format::print(arguments),
     }
 }
 
@@ -187,30 +184,31 @@ fn length(value: &Value) -> Result<usize, CallError> {
     }
 }
 
-/// The item behind a key or a number, if it is there.
+/// Returns the item at a key or index, if it exists.
 fn item<'a>(value: Data<'a>, key: &Value) -> Option<Data<'a>> {
-    let place = key.as_u64().and_then(|place| usize::try_from(place).ok());
+    let position = key.as_u64().and_then(|position| usize::try_from(position).ok());
     match value {
         Cow::Borrowed(Value::Object(fields)) => fields.get(key.as_str()?).map(Cow::Borrowed),
         Cow::Owned(Value::Object(mut fields)) => fields.remove(key.as_str()?).map(Cow::Owned),
-        Cow::Borrowed(Value::Array(items)) => items.get(place?).map(Cow::Borrowed),
+        Cow::Borrowed(Value::Array(items)) => items.get(position?).map(Cow::Borrowed),
         Cow::Owned(Value::Array(mut items)) => {
-            let place = place.filter(|place| *place < items.len())?;
-            Some(Cow::Owned(items.swap_remove(place)))
+            let position = position.filter(|position| *position < items.len())?;
+            Some(Cow::Owned(items.swap_remove(position)))
         }
-        Cow::Borrowed(Value::String(text)) => text.as_bytes().get(place?).map(|byte| Cow::Owned((*byte).into())),
-        Cow::Owned(Value::String(text)) => text.as_bytes().get(place?).map(|byte| Cow::Owned((*byte).into())),
+        Cow::Borrowed(Value::String(text)) => text.as_bytes().get(position?).map(|byte| Cow::Owned((*byte).into())),
+        Cow::Owned(Value::String(text)) => text.as_bytes().get(position?).map(|byte| Cow::Owned((*byte).into())),
         _ => None,
     }
 }
 
-/// The same for `index`: a key that is not there is nothing, and a number behind the end is an error.
+/// Like `item`, with the semantics of the `index` function: a missing key yields null, and an index out of range is an
+/// error.
 fn index<'a>(value: Data<'a>, key: &Value) -> Result<Data<'a>, CallError> {
     match (&*value, key) {
         (Value::Object(_), Value::String(_)) => Ok(item(value, key).unwrap_or(Cow::Owned(Value::Null))),
-        (Value::Array(_) | Value::String(_), Value::Number(place)) => {
-            let place = place.as_i64().unwrap_or(i64::MAX);
-            item(value, key).ok_or(CallError::Range(place))
+        (Value::Array(_) | Value::String(_), Value::Number(position)) => {
+            let position = position.as_i64().unwrap_or(i64::MAX);
+            item(value, key).ok_or(CallError::Range(position))
         }
         (Value::Object(_) | Value::Array(_) | Value::String(_), key) => Err(CallError::Type(type_of(key))),
         (other, _) => Err(CallError::Type(type_of(other))),
@@ -218,53 +216,53 @@ fn index<'a>(value: Data<'a>, key: &Value) -> Result<Data<'a>, CallError> {
 }
 
 fn slice<'a>(arguments: &[Data<'a>]) -> Result<Data<'a>, CallError> {
-    let (value, places) = arguments.split_first().ok_or(CallError::Count("at least 1"))?;
+    let (value, positions) = arguments.split_first().ok_or(CallError::Count("at least 1"))?;
     let length = match &**value {
         Value::Array(_) | Value::String(_) => length(value)?,
         other => return Err(CallError::Type(type_of(other))),
     };
-    let place = |index: usize, usual: usize| match places.get(index) {
-        None => Ok(usual),
-        Some(place) => {
-            let number = place.as_i64().ok_or(CallError::Type(type_of(place)))?;
-            usize::try_from(number).ok().filter(|place| *place <= length).ok_or(CallError::Range(number))
+    let position = |index: usize, default: usize| match positions.get(index) {
+        None => Ok(default),
+        Some(position) => {
+            let number = position.as_i64().ok_or(CallError::Type(type_of(position)))?;
+            usize::try_from(number).ok().filter(|position| *position <= length).ok_or(CallError::Range(number))
         }
     };
-    let (from, to) = (place(0, 0)?, place(1, length)?);
-    let outside = || CallError::Range(i64::try_from(from).unwrap_or(i64::MAX));
+    let (from, to) = (position(0, 0)?, position(1, length)?);
+    let out_of_range = || CallError::Range(i64::try_from(from).unwrap_or(i64::MAX));
     match &**value {
-        Value::Array(items) => Ok(Cow::Owned(items.get(from..to).ok_or_else(outside)?.to_vec().into())),
-        text => Ok(Cow::Owned(text.as_str().unwrap_or_default().get(from..to).ok_or_else(outside)?.into())),
+        Value::Array(items) => Ok(Cow::Owned(items.get(from..to).ok_or_else(out_of_range)?.to_vec().into())),
+        text => Ok(Cow::Owned(text.as_str().unwrap_or_default().get(from..to).ok_or_else(out_of_range)?.into())),
     }
 }
 
-fn equals(one: &Value, other: &Value) -> Result<bool, CallError> {
-    match (one, other) {
-        (Value::Array(_) | Value::Object(_), _) => Err(CallError::Type(type_of(one))),
-        (_, Value::Array(_) | Value::Object(_)) => Err(CallError::Type(type_of(other))),
-        (Value::Null, _) | (_, Value::Null) => Ok(one == other),
-        _ => compare(one, other).map(Ordering::is_eq),
+fn equals(left: &Value, right: &Value) -> Result<bool, CallError> {
+    match (left, right) {
+        (Value::Array(_) | Value::Object(_), _) => Err(CallError::Type(type_of(left))),
+        (_, Value::Array(_) | Value::Object(_)) => Err(CallError::Type(type_of(right))),
+        (Value::Null, _) | (_, Value::Null) => Ok(left == right),
+        _ => compare(left, right).map(Ordering::is_eq),
     }
 }
 
 fn order(arguments: &[Data<'_>]) -> Result<Ordering, CallError> {
-    let (one, other) = two(arguments)?;
-    match one {
-        Value::Number(_) | Value::String(_) => compare(one, other),
-        _ => Err(CallError::Type(type_of(one))),
+    let (left, right) = two_arguments(arguments)?;
+    match left {
+        Value::Number(_) | Value::String(_) => compare(left, right),
+        _ => Err(CallError::Type(type_of(left))),
     }
 }
 
-/// Only values of one type can be compared; a whole number and a fraction are two.
-fn compare(one: &Value, other: &Value) -> Result<Ordering, CallError> {
-    let incompatible = || CallError::Incompatible(type_of(one), type_of(other));
-    match (one, other) {
-        (Value::Bool(one), Value::Bool(other)) => Ok(one.cmp(other)),
-        (Value::String(one), Value::String(other)) => Ok(one.cmp(other)),
-        (Value::Number(one), Value::Number(other)) if one.is_f64() == other.is_f64() => {
-            let whole = one.as_i64().zip(other.as_i64()).map(|(one, other)| one.cmp(&other));
-            let fraction = || one.as_f64()?.partial_cmp(&other.as_f64()?);
-            whole.or_else(fraction).ok_or_else(incompatible)
+/// Compares two values of the same type. Integers and floats are different types.
+fn compare(left: &Value, right: &Value) -> Result<Ordering, CallError> {
+    let incompatible = || CallError::Incompatible(type_of(left), type_of(right));
+    match (left, right) {
+        (Value::Bool(left), Value::Bool(right)) => Ok(left.cmp(right)),
+        (Value::String(left), Value::String(right)) => Ok(left.cmp(right)),
+        (Value::Number(left), Value::Number(right)) if left.is_f64() == right.is_f64() => {
+            let integers = left.as_i64().zip(right.as_i64()).map(|(left, right)| left.cmp(&right));
+            let floats = || left.as_f64()?.partial_cmp(&right.as_f64()?);
+            integers.or_else(floats).ok_or_else(incompatible)
         }
         _ => Err(incompatible()),
     }

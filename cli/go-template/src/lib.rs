@@ -1,86 +1,100 @@
 //! Go's `text/template` over JSON: `{{range .items}}{{.metadata.name}}{{"\n"}}{{end}}`.
 //!
 //! ```text
-//! lex        text and actions, an action's tokens      tree   what they mean
-//! parse      from tokens to a tree                     run    walks it along an object
-//! functions  `index`, `eq`, `len`, …                   format `printf`, and how values are written
-//!                                                      quoted text in double quotes, for whoever else writes as Go does
+//! lex        splits a template into text, actions and tokens
+//! parse      builds the syntax tree from tokens
+//! tree       the syntax tree
+//! run        evaluates the tree against an object
+//! data       the values that templates compute with
+//! functions  built-in functions: `index`, `eq`, `len`, …
+//! format     `printf` and Go's value formatting
+//! quoted     Go's string quoting, also exported to other crates
 //! ```
 //!
-//! Values are JSON, so there are no methods, and nothing to `call`. Words and results are those of kubectl, which adds the functions
-//! `exists` and `base64decode`.
+//! Values are JSON, so there are no methods and no `call` function. Error messages and results follow kubectl, which
+//! adds the functions `exists` and `base64decode`.
+
+// Modules in layers, lowest first: each uses only earlier groups.
+
+mod data;
+mod lex;
+mod quoted;
 
 mod format;
+
 mod functions;
-mod lex;
-mod parse;
-mod quoted;
-mod run;
+
 mod tree;
+
+mod parse;
+mod run;
+
+mod compat;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use serde_json::Value;
-
 pub use functions::CallError;
 pub use quoted::quoted;
 pub use run::RenderError;
+use serde_json::Value;
 use tree::Node;
 
-/// A template, read once.
+/// A parsed template.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Template {
     main: Vec<Node>,
-    /// By `define` and `block`.
+    /// Named templates from `define` and `block`.
     defined: BTreeMap<String, Vec<Node>>,
 }
 
-/// Why a text is no template.
+/// A template syntax error and its line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {problem}")]
 pub struct ParseError {
-    /// Counted from 1.
+    /// Starts at 1.
     pub line: usize,
-    /// What is wrong there.
-    pub problem: Problem,
+    pub problem: SyntaxError,
 }
 
-/// What can be wrong with a template.
+/// The kinds of syntax error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Problem {
+pub enum SyntaxError {
     /// `{{` without `}}`, `{{if}}` without `{{end}}`.
-    #[error("{0} does not end")]
+    #[error("unclosed {0}")]
     Open(&'static str),
-    /// Something that cannot stand where it does.
+    /// A token or action that is not allowed at this position.
     #[error("unexpected {0}")]
     Unexpected(String),
-    /// Something must follow.
+    /// A required operand is missing.
     #[error("missing {0}")]
     Missing(&'static str),
-    /// A name alone is a function.
+    /// A bare identifier that is not a known function.
     #[error("function {0:?} not defined")]
     Function(String),
-    /// It was not declared, or no longer is there.
+    /// A variable that is undeclared or out of scope.
     #[error("undefined variable {0:?}")]
     Variable(String),
-    /// Of no `define`.
+    /// A reference to a template that has no `define`.
     #[error("template {0:?} not defined")]
     Template(String),
-    /// Too large, or malformed.
+    /// A number that is malformed or too large.
     #[error("bad number {0:?}")]
     Number(String),
-    /// Blocks or parentheses within each other.
-    #[error("it is nested too deeply")]
+    /// Blocks or parentheses are nested too deeply.
+    #[error("template is nested too deeply")]
     Depth,
 }
 
-/// How a template is used.
+/// Options for rendering a template.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
-    /// A key that is not there is nothing; else it is an error.
+pub struct RenderOptions {
+    /// Whether a missing key evaluates to null instead of being an error.
     pub allows_missing: bool,
-    /// Actions and texts that may be passed, long ones counting more, so that a loop ends before the memory does.
+    /// The evaluation budget, which stops a runaway loop before it exhausts memory. Each action and text costs one
+    /// step, and long output costs more.
     pub steps: u64,
 }
 
@@ -93,11 +107,11 @@ impl FromStr for Template {
 }
 
 impl Template {
-    /// What it says of `data`.
-    pub fn render(&self, data: &Value, settings: Settings) -> Result<String, RenderError> {
-        run::run(self, data, settings)
+    /// Renders the template with `data` as its input.
+    pub fn render(&self, data: &Value, options: RenderOptions) -> Result<String, RenderError> {
+        run::run(self, data, options)
     }
 }
 
-#[cfg(test)]
-mod tests;
+#[doc(hidden)]
+pub use compat::*;

@@ -1,23 +1,23 @@
-//! Text in double quotes, as Go writes it.
+//! Go-style string quoting, as by `%q`.
 
-/// The text in double quotes, with escapes for whatever would not be seen in print.
+/// Returns the text in double quotes, with non-printable characters escaped.
 pub fn quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
-    for letter in text.chars() {
-        match escape(letter) {
+    for ch in text.chars() {
+        match escape(ch) {
             Some(escape) => quoted.push_str(&escape),
-            None => quoted.push(letter),
+            None => quoted.push(ch),
         }
     }
     quoted.push('"');
     quoted
 }
 
-/// What stands for a letter that is not written as it is.
-fn escape(letter: char) -> Option<String> {
-    let escape = match letter {
-        '"' | '\\' => format!("\\{letter}"),
+/// Returns the escape sequence for a character, or `None` if it needs none.
+fn escape(ch: char) -> Option<String> {
+    let escape = match ch {
+        '"' | '\\' => format!("\\{ch}"),
         '\u{7}' => "\\a".to_owned(),
         '\u{8}' => "\\b".to_owned(),
         '\t' => "\\t".to_owned(),
@@ -25,8 +25,8 @@ fn escape(letter: char) -> Option<String> {
         '\u{b}' => "\\v".to_owned(),
         '\u{c}' => "\\f".to_owned(),
         '\r' => "\\r".to_owned(),
-        letter if is_seen(letter) => return None,
-        letter => match u32::from(letter) {
+        ch if is_printable(ch) => return None,
+        ch => match u32::from(ch) {
             code @ 0..0x80 => format!("\\x{code:02x}"),
             code @ 0x80..0x1_0000 => format!("\\u{code:04x}"),
             code => format!("\\U{code:08x}"),
@@ -35,11 +35,12 @@ fn escape(letter: char) -> Option<String> {
     Some(escape)
 }
 
-/// The standard library knows it of every letter, though it also escapes accents that stand alone.
-pub(crate) fn is_seen(letter: char) -> bool {
-    match letter.is_ascii() {
-        true => !letter.is_ascii_control(),
-        false => String::from_iter(['a', letter]).escape_debug().count() == 2,
+/// Whether a character is printable. `escape_debug` decides this, but also escapes a leading combining mark, hence the
+/// `a` before it.
+pub(crate) fn is_printable(ch: char) -> bool {
+    match ch.is_ascii() {
+        true => !ch.is_ascii_control(),
+        false => String::from_iter(['a', ch]).escape_debug().count() == 2,
     }
 }
 
@@ -48,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn letters_are_escaped_as_go_does() {
+    fn characters_are_escaped_as_in_go() {
         for (text, expected) in [
             ("it's \"so\" \\", r#""it's \"so\" \\""#),
             ("\u{7}\u{8}\t\n\u{b}\u{c}\r", r#""\a\b\t\n\v\f\r""#),

@@ -1,78 +1,73 @@
-//! Walks a template along an object.
+//! Evaluates a parsed template against an object.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::functions::{CallError, Data, Function, is_true};
-use crate::tree::{Base, Branch, Kind, Node, Pipeline, Term};
-use crate::{Settings, Template, format};
+use crate::data::Data;
+use crate::functions::{CallError, Function, is_true};
+use crate::tree::{Base, Branch, BranchKind, Node, Pipeline, Term};
+use crate::{RenderOptions, Template, format};
 
-/// Blocks within each other, those of templates that use each other included.
-const DEEPEST: usize = 200;
-/// So much text, or so many items, count as a step.
-const SHORT: usize = 10;
+/// The maximum nesting depth of blocks, including those of templates that call each other.
+const MAX_DEPTH: usize = 200;
+/// This many bytes or items cost one step.
+const SIZE_PER_STEP: usize = 10;
 
-/// Why a template says nothing of an object.
+/// An error while rendering a template.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenderError {
-    /// Only where that matters ([`Settings::allows_missing`]).
+    /// Only returned if [`RenderOptions::allows_missing`] is false.
     #[error("map has no entry for key {0:?}")]
     NoEntry(String),
-    /// Only objects have fields.
+    /// A field was accessed on a value that is not an object.
     #[error("can't evaluate field {field} in {value}")]
     NoField {
-        /// Its name.
         field: String,
-        /// The type of what has none.
+        /// The Go type of the value.
         value: &'static str,
     },
-    /// A function refuses its arguments.
+    /// A function rejected its arguments.
     #[error("error calling {function}: {problem}")]
-    Call {
-        /// Its name.
-        function: &'static str,
-        /// Why.
-        problem: CallError,
-    },
+    Call { function: &'static str, problem: CallError },
     /// `{{1 2}}`
     #[error("can't give argument to non-function")]
     NoFunction,
     /// `{{range "text"}}`
     #[error("range can't iterate over {0}")]
     Range(String),
-    /// A loop that is too long, or has no end.
-    #[error("it has more steps than are allowed")]
+    /// The step budget is exhausted, for example by a very long loop.
+    #[error("exceeded maximum number of template steps")]
     Steps,
-    /// Templates that use each other without end, say.
+    /// Nesting is too deep, for example because of unbounded template recursion.
     #[error("exceeded maximum template depth")]
     Depth,
 }
 
-/// Whether a range goes on.
+/// Control flow within a `range`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Flow {
-    On,
+    Next,
     Break,
     Continue,
 }
 
-struct Run<'a> {
+struct Evaluator<'a> {
     defined: &'a BTreeMap<String, Vec<Node>>,
-    allows_missing: bool,
-    /// That are left.
+    allow_missing_keys: bool,
+    /// The remaining step budget.
     steps: u64,
     depth: usize,
     variables: Vec<(&'a str, Data<'a>)>,
     text: String,
 }
 
-pub(crate) fn run(template: &Template, data: &Value, settings: Settings) -> Result<String, RenderError> {
+pub(crate) fn run(template: &Template, data: &Value, settings: RenderOptions) -> Result<String, RenderError> {
     let data = Cow::Borrowed(data);
-    let mut run = Run {
+    let mut run = Evaluator {
         defined: &template.defined,
-        allows_missing: settings.allows_missing,
+        allow_missing_keys: settings.allows_missing,
         steps: settings.steps,
         depth: 0,
         variables: vec![("$", data.clone())],
@@ -82,16 +77,16 @@ pub(crate) fn run(template: &Template, data: &Value, settings: Settings) -> Resu
     Ok(run.text)
 }
 
-impl<'a> Run<'a> {
+impl<'a> Evaluator<'a> {
     fn nodes(&mut self, nodes: &'a [Node], dot: &Data<'a>) -> Result<Flow, RenderError> {
-        if self.depth == DEEPEST {
+        if self.depth == MAX_DEPTH {
             return Err(RenderError::Depth);
         }
         self.depth += 1;
-        let mut flow = Flow::On;
+        let mut flow = Flow::Next;
         for node in nodes {
             flow = self.node(node, dot)?;
-            if flow != Flow::On {
+            if flow != Flow::Next {
                 break;
             }
         }
@@ -99,9 +94,9 @@ impl<'a> Run<'a> {
         Ok(flow)
     }
 
-    /// Takes a step that makes so much.
+    /// Charges the budget for one step that produces `size` bytes or items.
     fn step(&mut self, size: usize) -> Result<(), RenderError> {
-        let steps = u64::try_from(size / SHORT).unwrap_or(u64::MAX).saturating_add(1);
+        let steps = u64::try_from(size / SIZE_PER_STEP).unwrap_or(u64::MAX).saturating_add(1);
         self.steps = self.steps.checked_sub(steps).ok_or(RenderError::Steps)?;
         Ok(())
     }
@@ -118,10 +113,10 @@ impl<'a> Run<'a> {
             Node::Text(text) => self.write(text)?,
             Node::Action(pipeline) => {
                 let value = self.pipeline(pipeline, dot)?;
-                match &pipeline.sets {
-                    Some(_) => self.set(pipeline, value),
+                match &pipeline.assignment {
+                    Some(_) => self.assign(pipeline, value),
                     None if value.is_null() => self.write("<no value>")?,
-                    None => self.write(&format::plain(&value))?,
+                    None => self.write(&format::format_value(&value))?,
                 }
             }
             Node::Branch(branch) => return self.branch(branch, dot),
@@ -129,20 +124,20 @@ impl<'a> Run<'a> {
             Node::Break => return Ok(Flow::Break),
             Node::Continue => return Ok(Flow::Continue),
         }
-        Ok(Flow::On)
+        Ok(Flow::Next)
     }
 
-    fn set(&mut self, pipeline: &'a Pipeline, value: Data<'a>) {
-        let Some(sets) = &pipeline.sets else { return };
-        for name in &sets.names {
+    fn assign(&mut self, pipeline: &'a Pipeline, value: Data<'a>) {
+        let Some(assignment) = &pipeline.assignment else { return };
+        for name in &assignment.names {
             match self.variables.iter_mut().rev().find(|(known, _)| known == name) {
-                Some((_, known)) if !sets.is_new => *known = value.clone(),
+                Some((_, known)) if !assignment.is_declaration => *known = value.clone(),
                 _ => self.variables.push((name, value.clone())),
             }
         }
     }
 
-    /// A template sees its argument, and no variables of whoever uses it.
+    /// Calls a named template, which sees its argument but none of the caller's variables.
     fn template(&mut self, name: &str, argument: Option<&'a Pipeline>, dot: &Data<'a>) -> Result<(), RenderError> {
         let argument = match argument {
             Some(pipeline) => self.pipeline(pipeline, dot)?,
@@ -156,31 +151,31 @@ impl<'a> Run<'a> {
     }
 
     fn branch(&mut self, branch: &'a Branch, dot: &Data<'a>) -> Result<Flow, RenderError> {
-        let mark = self.variables.len();
+        let scope_start = self.variables.len();
         let value = self.pipeline(&branch.pipeline, dot)?;
-        let flow = if branch.kind == Kind::Range {
+        let flow = if branch.kind == BranchKind::Range {
             self.range(branch, value, dot)?
         } else {
-            if branch.pipeline.sets.is_some() {
-                self.set(&branch.pipeline, value.clone());
+            if branch.pipeline.assignment.is_some() {
+                self.assign(&branch.pipeline, value.clone());
             }
-            let inner = if branch.kind == Kind::With { &value } else { dot };
+            let inner = if branch.kind == BranchKind::With { &value } else { dot };
             match is_true(&value) {
                 true => self.nodes(&branch.then, inner)?,
                 false => self.nodes(&branch.otherwise, dot)?,
             }
         };
-        self.variables.truncate(mark);
+        self.variables.truncate(scope_start);
         Ok(flow)
     }
 
-    fn range(&mut self, branch: &'a Branch, over: Data<'a>, dot: &Data<'a>) -> Result<Flow, RenderError> {
-        let mark = self.variables.len();
+    fn range(&mut self, branch: &'a Branch, collection: Data<'a>, dot: &Data<'a>) -> Result<Flow, RenderError> {
+        let scope_start = self.variables.len();
         let mut is_empty = true;
-        for (key, item) in items(over)? {
+        for (key, item) in items(collection)? {
             is_empty = false;
             self.step(0)?;
-            match branch.pipeline.sets.as_ref().map(|sets| sets.names.as_slice()) {
+            match branch.pipeline.assignment.as_ref().map(|assignment| assignment.names.as_slice()) {
                 Some([name]) => self.variables.push((name, item.clone())),
                 Some([first, second, ..]) => {
                     self.variables.extend([(first.as_str(), key), (second.as_str(), item.clone())])
@@ -188,12 +183,12 @@ impl<'a> Run<'a> {
                 _ => {}
             }
             let flow = self.nodes(&branch.then, &item)?;
-            self.variables.truncate(mark);
+            self.variables.truncate(scope_start);
             if flow == Flow::Break {
                 break;
             }
         }
-        if is_empty { self.nodes(&branch.otherwise, dot) } else { Ok(Flow::On) }
+        if is_empty { self.nodes(&branch.otherwise, dot) } else { Ok(Flow::Next) }
     }
 
     fn pipeline(&mut self, pipeline: &'a Pipeline, dot: &Data<'a>) -> Result<Data<'a>, RenderError> {
@@ -204,7 +199,7 @@ impl<'a> Run<'a> {
         Ok(value.unwrap_or(Cow::Owned(Value::Null)))
     }
 
-    /// `last` is the value of the command before.
+    /// `last` is the result of the previous command in the pipeline.
     fn command(&mut self, terms: &'a [Term], last: Option<Data<'a>>, dot: &Data<'a>) -> Result<Data<'a>, RenderError> {
         match terms {
             [Term { base: Base::Function(function), .. }, arguments @ ..] => self.call(*function, arguments, last, dot),
@@ -237,7 +232,7 @@ impl<'a> Run<'a> {
         };
         match found {
             Some(found) => Ok(found),
-            None if self.allows_missing => Ok(Cow::Owned(Value::Null)),
+            None if self.allow_missing_keys => Ok(Cow::Owned(Value::Null)),
             None => Err(RenderError::NoEntry(name.to_owned())),
         }
     }
@@ -252,13 +247,13 @@ impl<'a> Run<'a> {
         let mut arguments = Vec::new();
         for term in terms {
             let value = self.term(term, dot)?;
-            let decides = match function {
+            let short_circuits = match function {
                 Function::And => !is_true(&value),
                 Function::Or => is_true(&value),
                 _ => false,
             };
-            if decides {
-                return Ok(value); // What stands behind it is not looked at.
+            if short_circuits {
+                return Ok(value); // Short-circuit: the remaining arguments are not evaluated.
             }
             arguments.push(value);
         }
@@ -268,10 +263,10 @@ impl<'a> Run<'a> {
         {
             return Ok(last);
         }
-        let made = function.call(arguments);
-        let made = made.map_err(|problem| RenderError::Call { function: function.name(), problem })?;
-        self.step(size(&made))?;
-        Ok(made)
+        let result = function.call(arguments);
+        let result = result.map_err(|problem| RenderError::Call { function: function.name(), problem })?;
+        self.step(size(&result))?;
+        Ok(result)
     }
 }
 
@@ -281,29 +276,29 @@ fn size(value: &Value) -> usize {
 
 type Items<'a> = Box<dyn Iterator<Item = (Data<'a>, Data<'a>)> + 'a>;
 
-/// Keys or numbers, with what they lead to; a number has as many items.
-fn items(over: Data<'_>) -> Result<Items<'_>, RenderError> {
-    Ok(match over {
+/// Iterates over the (key or index, item) pairs of a value. An integer n yields 0 to n - 1.
+fn items(collection: Data<'_>) -> Result<Items<'_>, RenderError> {
+    Ok(match collection {
         Cow::Borrowed(Value::Array(items)) => {
-            Box::new(items.iter().enumerate().map(|(index, item)| (made(index), Cow::Borrowed(item))))
+            Box::new(items.iter().enumerate().map(|(index, item)| (owned(index), Cow::Borrowed(item))))
         }
         Cow::Owned(Value::Array(items)) => {
-            Box::new(items.into_iter().enumerate().map(|(index, item)| (made(index), made(item))))
+            Box::new(items.into_iter().enumerate().map(|(index, item)| (owned(index), owned(item))))
         }
         Cow::Borrowed(Value::Object(fields)) => {
-            Box::new(fields.iter().map(|(key, item)| (made(key.as_str()), Cow::Borrowed(item))))
+            Box::new(fields.iter().map(|(key, item)| (owned(key.as_str()), Cow::Borrowed(item))))
         }
-        Cow::Owned(Value::Object(fields)) => Box::new(fields.into_iter().map(|(key, item)| (made(key), made(item)))),
-        over => match &*over {
+        Cow::Owned(Value::Object(fields)) => Box::new(fields.into_iter().map(|(key, item)| (owned(key), owned(item)))),
+        collection => match &*collection {
             Value::Null => Box::new(std::iter::empty()),
             Value::Number(count) if count.as_i64().is_some() => {
-                Box::new((0..count.as_i64().unwrap_or_default()).map(|index| (made(index), made(index))))
+                Box::new((0..count.as_i64().unwrap_or_default()).map(|index| (owned(index), owned(index))))
             }
-            other => return Err(RenderError::Range(format::plain(other))),
+            other => return Err(RenderError::Range(format::format_value(other))),
         },
     })
 }
 
-fn made<'a>(value: impl Into<Value>) -> Data<'a> {
+fn owned<'a>(value: impl Into<Value>) -> Data<'a> {
     Cow::Owned(value.into())
 }

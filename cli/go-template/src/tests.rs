@@ -1,8 +1,10 @@
+//! Tests of parsing and rendering whole templates.
+
 use serde_json::{Value, json};
 
-use super::{Settings, Template};
+use super::{RenderOptions, Template};
 
-const SETTINGS: Settings = Settings { allows_missing: true, steps: 10_000 };
+const SETTINGS: RenderOptions = RenderOptions { allows_missing: true, steps: 10_000 };
 
 fn data() -> Value {
     json!({
@@ -13,7 +15,7 @@ fn data() -> Value {
     })
 }
 
-fn render(template: &str, settings: Settings) -> Result<String, String> {
+fn render(template: &str, settings: RenderOptions) -> Result<String, String> {
     let template: Template = template.parse().map_err(|error: super::ParseError| error.to_string())?;
     template.render(&data(), settings).map_err(|error| error.to_string())
 }
@@ -22,13 +24,13 @@ fn check(template: &str, expected: &str) {
     assert_eq!(render(template, SETTINGS).as_deref(), Ok(expected), "{template}");
 }
 
-fn refuse(template: &str, expected: &str) {
-    let refused = render(template, SETTINGS).expect_err(template);
-    assert!(refused.contains(expected), "{template}: {refused}");
+fn assert_error(template: &str, expected: &str) {
+    let error = render(template, SETTINGS).expect_err(template);
+    assert!(error.contains(expected), "{template}: {error}");
 }
 
 #[test]
-fn what_people_write_says_what_kubectl_says() {
+fn common_templates_render_as_in_kubectl() {
     check(r#"{{range .things}}{{.name}}{{"\n"}}{{end}}"#, "p\nq\n");
     check("{{range $i, $e := .things}}{{if $i}},{{end}}{{$e.name}}{{end}}", "p,q");
     check("{{range $k, $v := .m}}{{$k}}={{$v}};{{end}}", "k=v;z=map[x:1];");
@@ -49,7 +51,7 @@ fn what_people_write_says_what_kubectl_says() {
 }
 
 #[test]
-fn space_is_trimmed_on_request() {
+fn trim_markers_remove_whitespace() {
     check("{{- /* c */ -}}  a {{- \" b \" -}} c", "a b c");
     check("a{{if .yes -}}   x   {{- end}}b", "axb");
     check("{{range .list}}{{.}}{{end}} {{- /* x */}} y{{/* two\nlines */}}", "abc y");
@@ -57,7 +59,7 @@ fn space_is_trimmed_on_request() {
 }
 
 #[test]
-fn values_are_written_as_go_writes_them() {
+fn values_are_formatted_as_in_go() {
     check(
         "{{.f}} {{.whole}} {{.big}} {{.small}} {{.neg}} {{.nul}} {{.yes}} {{.empty}}",
         "1.5 1 1e+21 1e-05 -7 <no value> true []",
@@ -76,7 +78,7 @@ fn values_are_written_as_go_writes_them() {
 }
 
 #[test]
-fn patterns_are_those_of_go() {
+fn printf_verbs_match_go() {
     check(
         "{{printf \"%s|%v|%d|%q|%x|%t|%%\" .kind .m .i .s .i .yes}}",
         "Thing|map[k:v z:map[x:1]]|3|\"hi <b> \\\"q\\\"\"|3|true|%",
@@ -96,7 +98,7 @@ fn patterns_are_those_of_go() {
 }
 
 #[test]
-fn functions_answer_as_in_kubectl() {
+fn functions_behave_as_in_kubectl() {
     check(
         "{{eq .kind \"x\" \"Thing\"}}{{ne .i 4}}{{lt .i 4}}{{le .i 3}}{{gt 1.5 .f}}{{ge .f 1.5}}",
         "truetruetruetruefalsetrue",
@@ -122,7 +124,7 @@ fn functions_answer_as_in_kubectl() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_templates_return_errors() {
     for (template, expected) in [
         ("{{eq .i 3.0}}", "incompatible types for comparison: int64 and float64"),
         ("{{lt .kind 3}}", "incompatible types for comparison"),
@@ -143,15 +145,15 @@ fn what_makes_no_sense_is_refused() {
         ("{{if $x := 1}}{{end}}{{$x}}", "undefined variable"),
         ("{{nope}}", "function \"nope\" not defined"),
         ("{{template \"nope\"}}", "template \"nope\" not defined"),
-        ("{{if}}x{{end}}", "missing a value"),
+        ("{{if}}x{{end}}", "missing value"),
         ("{{end}}", "unexpected {{end}}"),
         ("{{break}}", "unexpected {{break}}"),
         ("{{nil}}", "nil"),
-        ("a\n{{range .list}}", "line 2: a block does not end"),
-        ("{{\"abc}}", "does not end"),
+        ("a\n{{range .list}}", "line 2: unclosed block"),
+        ("{{\"abc}}", "unclosed quoted string"),
         ("{{range .x}", "unexpected '}'"),
-        ("{{.x", "does not end"),
-        ("{{/* x }}", "a comment does not end"),
+        ("{{.x", "unclosed action"),
+        ("{{/* x }}", "unclosed comment"),
         ("{{99999999999999999999}}", "bad number"),
         ("{{range 99999999999}}x{{end}}", "steps"),
         ("{{range 99999999999}}{{end}}", "steps"),
@@ -159,15 +161,15 @@ fn what_makes_no_sense_is_refused() {
         ("{{range 999}}{{printf \"%999d\" 1}}{{end}}", "steps"),
         ("{{define \"a\"}}{{template \"a\"}}{{end}}{{template \"a\"}}", "depth"),
     ] {
-        refuse(template, expected);
+        assert_error(template, expected);
     }
     let deep = format!("{{{{{}1{}}}}}", "(".repeat(200), ")".repeat(200));
-    refuse(&deep, "nested too deeply");
+    assert_error(&deep, "nested too deeply");
 }
 
 #[test]
-fn a_key_that_is_not_there_may_be_an_error() {
-    let strict = Settings { allows_missing: false, ..SETTINGS };
+fn missing_key_is_an_error_unless_allowed() {
+    let strict = RenderOptions { allows_missing: false, ..SETTINGS };
     assert_eq!(render("{{.nope}}", strict), Err("map has no entry for key \"nope\"".to_owned()));
     assert_eq!(render("{{.nope.x}}{{.kind}}", SETTINGS).as_deref(), Ok("<no value>Thing"));
 }

@@ -1,4 +1,4 @@
-//! What a template means.
+//! The syntax tree of a template.
 
 use serde_json::Value;
 
@@ -18,35 +18,35 @@ pub(crate) enum Node {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Branch {
-    pub(crate) kind: Kind,
+    pub(crate) kind: BranchKind,
     pub(crate) pipeline: Pipeline,
     pub(crate) then: Vec<Node>,
     pub(crate) otherwise: Vec<Node>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum BranchKind {
     If,
     With,
     Range,
 }
 
-/// Commands, each of which gets the value of the one before as its last argument.
+/// A sequence of commands, each of which receives the previous result as its last argument.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Pipeline {
-    pub(crate) sets: Option<Sets>,
+    pub(crate) assignment: Option<Assignment>,
     pub(crate) commands: Vec<Vec<Term>>,
 }
 
-/// The variables that get the value; two only where a range has keys too.
+/// The variables that receive a pipeline's value. Only `range` can have two, for the key and the item.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Sets {
+pub(crate) struct Assignment {
     pub(crate) names: Vec<String>,
-    /// `:=` makes them, `=` changes them.
-    pub(crate) is_new: bool,
+    /// True for a declaration (`:=`), false for an assignment (`=`).
+    pub(crate) is_declaration: bool,
 }
 
-/// A value, and the fields that lead on from it.
+/// A value followed by a chain of field accesses.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Term {
     pub(crate) base: Base,
@@ -58,7 +58,7 @@ pub(crate) enum Base {
     Dot,
     Nil,
     Literal(Value),
-    /// With its `$`.
+    /// The name includes the `$`.
     Variable(String),
     Function(Function),
     Pipeline(Pipeline),

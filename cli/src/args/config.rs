@@ -1,196 +1,194 @@
-//! `xebec config …`: the kubeconfig itself.
+//! Arguments of `xebec config`, which views and modifies the kubeconfig.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::Printing;
+use super::PrintOptions;
 
 /// `xebec config …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Show the contexts
+    /// List contexts
     GetContexts(ContextsArguments),
-    /// Print the context that is used where none is named
+    /// Print the current context
     CurrentContext,
-    /// Choose the context that is used where none is named
+    /// Set the current context
     #[command(visible_alias = "use")]
     UseContext {
-        /// Its name
+        /// Name of the context
         context: String,
     },
-    /// Change a context, or make one: `set-context --current --namespace=shop`
+    /// Create or modify a context: `set-context --current --namespace=shop`
     SetContext(SetContextArguments),
-    /// Remove a context; its cluster and its user stay
+    /// Delete a context, leaving its cluster and user in place
     DeleteContext {
-        /// Its name
+        /// Name of the context
         name: String,
     },
-    /// Give a context another name
+    /// Rename a context
     RenameContext {
-        /// The name that it has
+        /// Current name
         old: String,
-        /// The name that it gets
+        /// New name
         new: String,
     },
-    /// Show the kubeconfig, without keys, tokens and passwords
+    /// Show the kubeconfig, with keys, tokens and passwords redacted
     View(ViewArguments),
-    /// Print the names of the clusters
+    /// List cluster names
     GetClusters,
-    /// Print the names of the users
+    /// List user names
     GetUsers,
-    /// Change a cluster, or make one: `set-cluster home --server=https://10.0.0.1:6443 --certificate-authority=ca.crt`
+    /// Create or modify a cluster entry: `set-cluster home --server=https://10.0.0.1:6443
+    /// --certificate-authority=ca.crt`
     SetCluster(SetClusterArguments),
-    /// Change a user, or make one: `set-credentials jane --client-certificate=jane.crt --client-key=jane.key`
+    /// Create or modify a user entry: `set-credentials jane --client-certificate=jane.crt --client-key=jane.key`
     SetCredentials(SetCredentialsArguments),
-    /// Remove a cluster; contexts that name it stay
+    /// Delete a cluster entry, leaving contexts that refer to it in place
     DeleteCluster {
-        /// Its name
+        /// Name of the cluster
         name: String,
     },
-    /// Remove a user; contexts that name it stay
+    /// Delete a user entry, leaving contexts that refer to it in place
     DeleteUser {
-        /// Its name
+        /// Name of the user
         name: String,
     },
-    /// Set one value: `set contexts.home.namespace shop`
+    /// Set an individual value: `set contexts.home.namespace shop`
     Set {
-        /// The way to it: clusters, contexts or users, a name, and a field; or current-context
+        /// Dot-separated path: clusters, contexts or users, then a name and a field; or current-context
         property: String,
-        /// The value
+        /// Value to set
         value: String,
-        /// Write certificates and keys, which the value holds, in base64
+        /// Treat the value as raw certificate or key data and store it base64-encoded
         #[arg(long)]
         set_raw_bytes: bool,
     },
-    /// Take one value out: `unset contexts.home.namespace`
+    /// Unset an individual value: `unset contexts.home.namespace`
     Unset {
-        /// The way to it, as with `set`
+        /// Dot-separated path, as for `set`
         property: String,
     },
 }
 
-/// Of `config set-cluster`.
 #[derive(Debug, Args)]
 pub(crate) struct SetClusterArguments {
-    /// Its name
+    /// Name of the cluster
     pub(crate) name: String,
-    /// Where its API is
+    /// URL of the API server
     #[arg(long, value_name = "URL")]
     pub(crate) server: Option<String>,
-    /// Whom its masters' certificates are from
+    /// CA certificate file used to verify the masters
     #[arg(long, value_name = "FILE")]
     pub(crate) certificate_authority: Option<PathBuf>,
-    /// Keep the content of that file, not its name
+    /// Embed the content of the CA file instead of its path
     #[arg(long)]
     pub(crate) embed_certs: bool,
-    /// Take any server for one of its masters: whoever answers learns what you send, your token too
+    /// Skip verification of the server certificate; any server that responds receives your requests, including your
+    /// token
     #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true)]
     pub(crate) insecure_skip_tls_verify: Option<bool>,
-    /// For what name its masters' certificates must be good
+    /// Server name to verify the masters' certificates against
     #[arg(long, value_name = "NAME")]
     pub(crate) tls_server_name: Option<String>,
-    /// A proxy on the way
+    /// URL of the proxy to connect through
     #[arg(long, value_name = "URL")]
     pub(crate) proxy_url: Option<String>,
 }
 
-/// Of `config set-credentials`.
 #[derive(Debug, Args)]
 pub(crate) struct SetCredentialsArguments {
-    /// Its name
+    /// Name of the user
     pub(crate) name: String,
-    /// A token, which the process list shows; `-`: a line of standard input
+    /// Bearer token (visible in the process list); `-` reads a line from standard input
     #[arg(long, conflicts_with_all = ["client_certificate", "client_key", "username", "password"])]
     pub(crate) token: Option<String>,
-    /// A name, with --password: for clusters that take passwords. Xebec's masters take none
+    /// Username for basic authentication, with --password; Xebec masters do not accept basic authentication
     #[arg(long, value_name = "NAME")]
     pub(crate) username: Option<String>,
-    /// The password, which the process list shows; `-`: a line of standard input
+    /// Password (visible in the process list); `-` reads a line from standard input
     #[arg(long)]
     pub(crate) password: Option<String>,
-    /// How other programs log in, such as oidc. This one does not know it: --exec-command works with both
+    /// Auth provider for other clients, such as oidc; xebec does not support it, but --exec-command works with both
     #[arg(long, value_name = "NAME")]
     pub(crate) auth_provider: Option<String>,
-    /// What --auth-provider needs to know: KEY=VALUE; `KEY-` takes one out
-    #[arg(long, value_name = "PAIR", value_delimiter = ',')]
+    /// Argument for --auth-provider: KEY=VALUE, or `KEY-` to remove one
+    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',')]
     pub(crate) auth_provider_arg: Vec<String>,
-    /// A certificate, PEM
+    /// Client certificate file (PEM)
     #[arg(long, value_name = "FILE")]
     pub(crate) client_certificate: Option<PathBuf>,
-    /// Its key, PEM
+    /// Client key file (PEM)
     #[arg(long, value_name = "FILE")]
     pub(crate) client_key: Option<PathBuf>,
-    /// Keep the content of these files, not their names
+    /// Embed the content of the certificate and key files instead of their paths
     #[arg(long)]
     pub(crate) embed_certs: bool,
-    /// A program that logs the user in
-    #[arg(long, value_name = "PROGRAM")]
+    /// Command of the exec credential plugin
+    #[arg(long, value_name = "COMMAND")]
     pub(crate) exec_command: Option<String>,
-    /// Which words the program speaks: client.authentication.k8s.io/v1
+    /// API version of the exec plugin: client.authentication.k8s.io/v1
     #[arg(long, value_name = "VERSION", requires = "exec_command")]
     pub(crate) exec_api_version: Option<String>,
-    /// An argument of the program
-    #[arg(long, value_name = "WORD", allow_hyphen_values = true, requires = "exec_command")]
+    /// Argument for the exec plugin
+    #[arg(long, value_name = "ARG", allow_hyphen_values = true, requires = "exec_command")]
     pub(crate) exec_arg: Vec<String>,
-    /// A variable of its environment: KEY=VALUE
-    #[arg(long, value_name = "VARIABLE", requires = "exec_command")]
+    /// Environment variable for the exec plugin: KEY=VALUE
+    #[arg(long, value_name = "KEY=VALUE", requires = "exec_command")]
     pub(crate) exec_env: Vec<String>,
-    /// Whether it may ask somebody: Never, IfAvailable or Always
+    /// Whether the exec plugin may prompt the user: Never, IfAvailable or Always
     #[arg(long, value_name = "MODE", value_parser = ["Never", "IfAvailable", "Always"], requires = "exec_command")]
     pub(crate) exec_interactive_mode: Option<String>,
-    /// Tell the program of the cluster
+    /// Pass cluster information to the exec plugin
     #[arg(long, requires = "exec_command")]
     pub(crate) exec_provide_cluster_info: bool,
 }
 
-/// Of `config get-contexts`.
 #[derive(Debug, Args)]
 pub(crate) struct ContextsArguments {
-    /// Only these
+    /// Show only these contexts
     #[arg(value_name = "NAME")]
     pub(crate) names: Vec<String>,
-    /// `name`: only the names
+    /// Output format; `name` prints only the names
     #[arg(short, long, value_parser = ["name"], value_name = "FORMAT")]
     pub(crate) output: Option<String>,
-    /// Without the line of column names
+    /// Do not print headers
     #[arg(long)]
     pub(crate) no_headers: bool,
 }
 
-/// Of `config set-context`. The namespace is that of every command.
+/// Arguments of `config set-context`. The namespace comes from the global `--namespace` flag.
 #[derive(Debug, Args)]
 pub(crate) struct SetContextArguments {
-    /// Its name
+    /// Name of the context
     #[arg(required_unless_present = "current", conflicts_with = "current")]
     pub(crate) name: Option<String>,
-    /// The context that is used where none is named
+    /// Modify the current context
     #[arg(long)]
     pub(crate) current: bool,
-    /// The cluster that it leads to
+    /// Cluster for the context
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// The user that it acts as
+    /// User for the context
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
 }
 
-/// Of `config view`.
 #[derive(Debug, Args)]
-#[command(after_help = "Unlike with kubectl, the tokens of login plugins are hidden too.")]
+#[command(after_help = "Unlike kubectl, the tokens of auth plugins are redacted too.")]
 pub(crate) struct ViewArguments {
-    /// Only what the current context, or that of --context, needs
+    /// Show only the entries used by the current context, or by --context
     #[arg(long)]
     pub(crate) minify: bool,
-    /// With everything that is secret
+    /// Show sensitive data instead of redacting it
     #[arg(long)]
     pub(crate) raw: bool,
-    /// With the content of the certificates and keys that it names, secrets included: good on any machine
+    /// Embed referenced certificates and keys, including secrets, to produce a portable kubeconfig
     #[arg(long)]
     pub(crate) flatten: bool,
-    /// All files of $KUBECONFIG in one; `=false`: the first alone
+    /// Merge all files in $KUBECONFIG; `=false` shows only the first
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = clap::ArgAction::Set)]
     pub(crate) merge: bool,
     #[command(flatten)]
-    pub(crate) printing: Printing,
+    pub(crate) printing: PrintOptions,
 }

@@ -1,4 +1,4 @@
-//! Which cluster, as whom, in which namespace: flags of every command, which win over the kubeconfig.
+//! Global flags that select the cluster, user and namespace. They override the kubeconfig.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,114 +6,117 @@ use std::time::Duration;
 use clap::Args;
 
 use super::Span;
-use super::span::SpanError;
+use super::values::span::SpanError;
 
-/// What stands for no limit.
-const FOREVER: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// The timeout used to represent "no limit".
+const NO_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Which cluster, as whom, in which namespace.
+/// Selects the cluster, user and namespace.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct Connection {
-    /// Kubeconfig file [default: $KUBECONFIG, else /etc/xebec/admin.kubeconfig, ~/.kube/config, that of `xebec dev`]
+    /// Kubeconfig file [default: the first of $KUBECONFIG, /etc/xebec/admin.kubeconfig, ~/.kube/config and the
+    /// kubeconfig of `xebec dev`]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// Context of the kubeconfig [default: its current-context]
+    /// Kubeconfig context to use [default: the current context]
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) context: Option<String>,
-    /// Namespace [default: the context's, else "default"]
+    /// Namespace [default: the context's namespace, or "default"]
     #[arg(short, long, global = true, value_name = "NAME")]
     pub(crate) namespace: Option<String>,
-    /// How long one request may take, with all tries; 0: as long as it takes
-    #[arg(long, global = true, value_name = "TIME", default_value = "90s", value_parser = limit)]
+    /// Timeout for a single request, including retries; 0 means no limit
+    #[arg(long, global = true, value_name = "DURATION", default_value = "90s", value_parser = parse_timeout)]
     pub(crate) request_timeout: Span,
     #[command(flatten)]
     pub(crate) given: ConfigOverrides,
-    /// Ask the master that the kubeconfig names, and none of the others.
+    /// Connect only to the master named in the kubeconfig, without failing over to the others.
     #[arg(skip)]
     pub(crate) is_fixed: bool,
 }
 
-/// What stands in the place of the kubeconfig's own words.
+/// Flags that override values from the kubeconfig.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Instead of what the kubeconfig says")]
+#[command(next_help_heading = "Kubeconfig overrides")]
 pub(crate) struct ConfigOverrides {
-    /// Its cluster [default: the context's]
+    /// Kubeconfig cluster to use [default: the context's cluster]
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub(crate) cluster: Option<String>,
-    /// Its user [default: the context's]
+    /// Kubeconfig user to use [default: the context's user]
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub(crate) user: Option<String>,
-    /// Where the API is
+    /// URL of the API server
     #[arg(short, long, global = true, value_name = "URL", hide_short_help = true)]
     pub(crate) server: Option<String>,
-    /// For what name the master's certificate must be good
+    /// Server name to verify the master's certificate against
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub(crate) tls_server_name: Option<String>,
-    /// Whom the master's certificate is from, PEM
+    /// CA certificate file used to verify the master (PEM)
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) certificate_authority: Option<PathBuf>,
-    /// Take any server for the master: whoever answers learns what you send, your token too
+    /// Skip verification of the server certificate; any server that responds receives your requests, including your
+    /// token
     #[arg(long, global = true, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, hide_short_help = true)]
     pub(crate) insecure_skip_tls_verify: Option<bool>,
-    /// Your certificate, PEM
+    /// Client certificate file (PEM)
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) client_certificate: Option<PathBuf>,
-    /// Its key, PEM
+    /// Client key file (PEM)
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) client_key: Option<PathBuf>,
-    /// Your token, which the process list shows
+    /// Bearer token (visible in the process list)
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) token: Option<String>,
-    /// Your name, with --password: for clusters that take passwords. Xebec's masters take none
+    /// Username for basic authentication, with --password; Xebec masters do not accept basic authentication
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub(crate) username: Option<String>,
-    /// Your password, which the process list shows
+    /// Password for basic authentication (visible in the process list)
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) password: Option<String>,
-    /// Act as this user, if you may
+    /// User to impersonate; requires permission to impersonate
     #[arg(long = "as", id = "act_as", global = true, value_name = "USER", hide_short_help = true)]
     pub(crate) act_as: Option<String>,
-    /// With --as: in this group; may come several times
+    /// With --as, a group to impersonate; can be repeated
     #[arg(long, global = true, value_name = "GROUP", hide_short_help = true)]
     pub(crate) as_group: Vec<String>,
-    /// With --as: with this uid
+    /// With --as, the UID to impersonate
     #[arg(long, global = true, value_name = "UID", hide_short_help = true)]
     pub(crate) as_uid: Option<String>,
-    /// With --as: KEY=VALUE, as an authenticator would add it; may come several times
-    #[arg(long, global = true, value_name = "PAIR", hide_short_help = true)]
+    /// With --as, an extra user attribute to impersonate, as KEY=VALUE; can be repeated
+    #[arg(long, global = true, value_name = "KEY=VALUE", hide_short_help = true)]
     pub(crate) as_user_extra: Vec<String>,
-    /// Where it is kept which masters there are [default: ~/.kube/cache]
+    /// Directory in which the list of masters is cached [default: ~/.kube/cache]
     #[arg(long, global = true, value_name = "DIR", hide_short_help = true)]
     pub(crate) cache_dir: Option<PathBuf>,
-    /// kubectl's preferences: aliases of commands, defaults of flags [default: $KUBERC, else ~/.kube/kuberc; KUBERC=off: none]
+    /// kubectl preferences file with command aliases and flag defaults [default: $KUBERC, or ~/.kube/kuberc; KUBERC=off
+    /// disables it]
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) kuberc: Option<PathBuf>,
-    /// End with an error if the cluster has warned of something
+    /// Exit with an error if the cluster returns any warnings
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) warnings_as_errors: bool,
-    /// End with an error if the master has another version than this program
+    /// Exit with an error if the server version differs from the client version
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) match_server_version: bool,
-    /// From 6 on, tell of each request to the cluster: what it was, how it was answered, and how soon
+    /// Log verbosity; 6 and above logs each request with its response status and latency
     #[arg(short, long, global = true, value_name = "LEVEL", default_value_t = 0, hide_short_help = true)]
     pub(crate) v: u8,
     #[command(flatten)]
-    pub(crate) _idle: Idle,
+    pub(crate) _idle: IgnoredFlags,
 }
 
-/// What kubectl's users type, and what changes nothing here.
+/// kubectl flags that are accepted but have no effect.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Taken from kubectl's users, without an effect")]
-pub(crate) struct Idle {
-    /// Commands never ask for compressed answers
+#[command(next_help_heading = "Accepted for kubectl compatibility (no effect)")]
+pub(crate) struct IgnoredFlags {
+    /// Responses are never requested compressed
     #[arg(long = "disable-compression", global = true, hide_short_help = true)]
     _disable_compression: bool,
-    /// What -v tells is written at once
-    #[arg(long = "log-flush-frequency", global = true, value_name = "TIME", hide_short_help = true)]
+    /// Log output from -v is always written immediately
+    #[arg(long = "log-flush-frequency", global = true, value_name = "DURATION", hide_short_help = true)]
     _log_flush_frequency: Option<Span>,
-    /// It sets levels for files of kubectl's source; here, -v is for all
-    #[arg(long = "vmodule", global = true, value_name = "LEVELS", hide_short_help = true)]
+    /// Sets per-file log levels in kubectl; here -v applies to everything
+    #[arg(long = "vmodule", global = true, value_name = "FILTERS", hide_short_help = true)]
     _vmodule: Option<String>,
 }
 
@@ -130,36 +133,37 @@ impl Default for Connection {
     }
 }
 
-fn limit(text: &str) -> Result<Span, SpanError> {
+fn parse_timeout(text: &str) -> Result<Span, SpanError> {
     let span: Span = text.parse()?;
-    Ok(if span.0.is_zero() { Span(FOREVER) } else { span })
+    Ok(if span.0.is_zero() { Span(NO_TIMEOUT) } else { span })
 }
 
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use xebec_control_plane::request::Class;
+    use xebec_apiserver::request::RequestClass;
 
     use super::*;
 
     #[test]
-    fn the_default_timeout_is_longer_than_the_deadline_of_a_master() {
+    fn default_timeout_exceeds_the_server_deadline() {
         #[derive(Parser)]
-        struct Line {
+        struct TestArguments {
             #[command(flatten)]
             connection: Connection,
         }
-        let default = Line::parse_from(["xebec"]).connection.request_timeout.0;
+        let default = TestArguments::parse_from(["xebec"]).connection.request_timeout.0;
         assert_eq!(default, Connection::default().request_timeout.0);
-        assert!(default > Class::Request.patience().expect("a request has a deadline"));
+        assert!(default > RequestClass::Request.timeout().expect("a request has a deadline"));
     }
 
     #[test]
-    fn nothing_is_no_limit() {
+    fn zero_timeout_means_no_limit() {
         assert_eq!(
-            [limit("0"), limit("0s"), limit("5s")].map(|span| span.expect("a time").0.as_secs()),
+            [parse_timeout("0"), parse_timeout("0s"), parse_timeout("5s")]
+                .map(|span| span.expect("a valid duration").0.as_secs()),
             [604_800, 604_800, 5]
         );
-        assert!(limit("soon").is_err());
+        assert!(parse_timeout("soon").is_err());
     }
 }

@@ -1,74 +1,75 @@
-//! What the cluster serves.
+//! Arguments of the API discovery commands: `api-resources`, `explain` and `cluster-info`.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::{Output, Printing, Span};
+use super::{Output, PrintOptions, Span};
 
-/// Of `api-resources`.
+/// Arguments of `xebec api-resources`.
 #[derive(Debug, Args)]
-#[command(after_help = "Aggregated APIs are left out; `kubectl api-resources` has them.")]
+#[command(after_help = "Aggregated APIs are not listed; use `kubectl api-resources` for those.")]
 pub(crate) struct ApiResourcesArguments {
-    /// Only of this group; empty: the core group
+    /// Limit to resources in this API group; an empty value selects the core group
     #[arg(long, value_name = "GROUP")]
     pub(crate) api_group: Option<String>,
-    /// Only kinds that live in namespaces; `=false`: only the others [default: all]
+    /// Limit to namespaced resources, or with `=false` to cluster-scoped ones [default: all]
     #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true)]
     pub(crate) namespaced: Option<bool>,
-    /// Only kinds with all of these verbs
+    /// Limit to resources that support all of these verbs
     #[arg(long, value_name = "VERB", value_delimiter = ',')]
     pub(crate) verbs: Vec<String>,
-    /// Only kinds of all of these categories
+    /// Limit to resources that belong to all of these categories
     #[arg(long, value_name = "CATEGORY", value_delimiter = ',')]
     pub(crate) categories: Vec<String>,
-    /// In which order [default: by group]
+    /// Field to sort by [default: the API group]
     #[arg(long, value_enum)]
     pub(crate) sort_by: Option<ResourceOrder>,
-    /// Without the line of column names
+    /// Do not print column headers
     #[arg(long)]
     pub(crate) no_headers: bool,
-    /// How to show them
+    /// Output format
     #[arg(short, long, value_enum, default_value = "table")]
     pub(crate) output: Output,
-    /// Take a list that is kept, if there is one: there is none here, and the cluster is asked
+    /// Ignored, for kubectl compatibility: there is no discovery cache, and the server is always queried
     #[arg(long = "cached", hide_short_help = true)]
     _cached: bool,
-    /// JSON and YAML with who owns which field: of kinds, nobody does
+    /// Ignored, for kubectl compatibility: API resources have no managedFields
     #[arg(long = "show-managed-fields", hide_short_help = true)]
     _show_managed_fields: bool,
 }
 
-/// By what `api-resources` sorts.
+/// Sort order of `api-resources`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ResourceOrder {
-    /// The plural
+    /// Plural resource name
     Name,
-    /// The kind
+    /// Kind
     Kind,
 }
 
-/// Of `explain`.
+/// Arguments of `xebec explain`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Unlike with kubectl, you need `get` on customresourcedefinitions for custom kinds: they are read from there."
+    after_help = "Unlike kubectl, this reads the schema of a custom resource from its CRD, so you need `get` on \
+         customresourcedefinitions."
 )]
 pub(crate) struct ExplainArguments {
-    /// A kind, and the way to a field of it: `pods`, `deploy.spec.replicas`
+    /// Resource type, optionally with a field path: `pods`, `deploy.spec.replicas`
     #[arg(value_name = "KIND[.FIELD…]")]
     pub(crate) what: String,
-    /// The names of all fields below, without their descriptions
+    /// List the names of all nested fields, without descriptions
     #[arg(long)]
     pub(crate) recursive: bool,
-    /// In this version: `apps/v1`
+    /// API version to explain, such as `apps/v1`
     #[arg(long, value_name = "GROUP/VERSION")]
     pub(crate) api_version: Option<String>,
-    /// In words
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "plaintext")]
     pub(crate) output: String,
 }
 
-/// Of `cluster-info`.
+/// Arguments of `xebec cluster-info`.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterInfoArguments {
     #[command(subcommand)]
@@ -78,25 +79,25 @@ pub(crate) struct ClusterInfoArguments {
 /// `xebec cluster-info …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterInfoCommand {
-    /// Print or save what helps to find a fault: nodes, events, workloads, and the logs of pods
+    /// Dump information for troubleshooting: nodes, events, workloads and pod logs
     Dump(DumpArguments),
 }
 
-/// Of `cluster-info dump`.
+/// Arguments of `xebec cluster-info dump`.
 #[derive(Debug, Args)]
 pub(crate) struct DumpArguments {
-    /// Of all namespaces
+    /// Dump all namespaces
     #[arg(short = 'A', long)]
     pub(crate) all_namespaces: bool,
-    /// Of these namespaces [default: that of -n, and kube-system]
+    /// Namespaces to dump [default: the current namespace (-n) and kube-system]
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with = "all_namespaces")]
     pub(crate) namespaces: Vec<String>,
-    /// Write files into this directory; `-`: print all of it
+    /// Directory to write the files to; `-` prints to stdout
     #[arg(long, value_name = "DIR", default_value = "-")]
     pub(crate) output_directory: PathBuf,
-    /// If pods are on their way and none runs, wait so long for the first [default: not at all]
-    #[arg(long, value_name = "TIME")]
+    /// How long to wait for the first pod to run, if pods are pending and none is running [default: do not wait]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) pod_running_timeout: Option<Span>,
     #[command(flatten)]
-    pub(crate) printing: Printing,
+    pub(crate) printing: PrintOptions,
 }

@@ -1,109 +1,96 @@
-//! What can be typed. Every command's help is written here, and nothing is decided here.
+//! Command-line definitions. This module holds the help text of every command, but no logic.
 
-mod access;
-mod apply;
-mod changes;
-mod cluster;
+pub(crate) mod advanced;
+#[cfg(test)]
+mod backward_compat;
+pub(crate) mod basic;
+pub(crate) mod cluster;
+mod command_line;
+mod common_flags;
 mod config;
 mod connection;
-mod create;
-mod create_access;
-mod create_network;
 mod daemon;
-mod debug;
+pub(crate) mod debugging;
+pub(crate) mod deploy;
 mod discovery;
 #[cfg(test)]
-mod documented;
-mod file_mode;
-mod format;
-mod image;
-mod install;
+mod doc_examples;
+mod hints;
 mod kubectl;
-mod kustomize;
-mod mistakes;
-mod nodes;
-mod objects;
-mod operators;
-mod outcome;
-mod plan;
-mod pods;
-mod proxy;
+pub(crate) mod machine;
 #[cfg(test)]
-mod released;
+mod reference;
 mod resolved;
-mod rollout;
-mod set;
-mod span;
-mod typed;
-mod workloads;
-mod writes;
+pub(crate) mod values;
 
-pub(crate) use access::{
+pub(crate) use advanced::apply::{
+    ApplyArguments, DiffArguments, EditLastArguments, LastAppliedCommand, Pruning, SetLastArguments, ViewLastArguments,
+};
+pub(crate) use advanced::kustomize::{KustomizeArguments, LoadRestrictor};
+pub(crate) use basic::changes::{ChangeCommand, PatchArguments, PatchType, ReplaceArguments};
+pub(crate) use basic::create::{
+    CreateCommand, CreateCronJob, CreateDeployment, CreateJob, CreateRegistrySecret, CreateSecret, CreateToken,
+    DataArguments,
+};
+pub(crate) use basic::create_network::{
+    CreateDisruptionBudget, CreateIngress, CreatePriorityClass, CreateQuota, CreateService, ServiceArguments,
+};
+pub(crate) use basic::create_rbac::{CreateBinding, CreateClusterRole, CreateRole, PolicyRuleArguments, Subjects};
+pub(crate) use basic::objects::{
+    DescribeArguments, EventsArguments, Filter, GetArguments, Output, TopArguments, TopOrder, TopResource,
+};
+pub(crate) use basic::set::{
+    SetCommand, SetEnvArguments, SetResourcesArguments, SetSelectorArguments, SetSubjectArguments, SetTargetArguments,
+};
+pub(crate) use basic::workloads::{AutoscaleArguments, ExposeArguments};
+pub(crate) use basic::writes::{
+    Cascade, CreateArguments, DeleteArguments, DeletionOptions, DryRun, EditArguments, Files, LabelArguments,
+    ObjectSelection, ScaleArguments,
+};
+use clap::{Args, Parser, Subcommand, ValueEnum};
+pub(crate) use cluster::access::{
     AuthCommand, CanIArguments, CertificateCommand, DecisionArguments, ReconcileArguments, RenewArguments,
     RotateArguments,
 };
-pub(crate) use apply::{
-    ApplyArguments, DiffArguments, EditLastArguments, LastAppliedCommand, Pruning, SetLastArguments, ViewLastArguments,
-};
-pub(crate) use changes::{ChangeCommand, PatchArguments, PatchType, ReplaceArguments};
-pub(crate) use cluster::{
+pub(crate) use cluster::masters::{
     ClusterCommand, RestoreArguments, RoleName, SecretsCommand, SnapshotCommand, SourceArguments, StatusArguments,
     TokenCommand,
 };
+pub(crate) use cluster::nodes::{DrainArguments, NodeSelection, TaintArguments};
+pub(crate) use cluster::operators::OperatorCommand;
+pub(crate) use command_line::{CommandLine, normalize_bool_flags};
+pub(crate) use common_flags::{MutationFlags, Overrides, PrintOptions, Validation, WriteFlags};
 pub(crate) use config::{
     ConfigCommand, ContextsArguments, SetClusterArguments, SetContextArguments, SetCredentialsArguments, ViewArguments,
 };
 pub(crate) use connection::{ConfigOverrides, Connection};
-pub(crate) use create::{
-    Content, CreateCommand, CreateCronJob, CreateDeployment, CreateJob, CreateRegistry, CreateSecret, CreateToken,
-};
-pub(crate) use create_access::{CreateBinding, CreateClusterRole, CreateRole, Rule, Subjects};
-pub(crate) use create_network::{CreateBudget, CreateIngress, CreatePriority, CreateQuota, CreateService, Ports};
 pub(crate) use daemon::{AgentArguments, DevArguments, RegistryArguments, ServerArguments};
-pub(crate) use debug::{DebugArguments, KeepOptions, Profile};
+pub(crate) use debugging::debug::{DebugArguments, KeepOptions, Profile};
+pub(crate) use debugging::pods::{
+    AttachArguments, CpArguments, ExecArguments, ListenAddress, LogsArguments, PortForwardArguments, PortPair,
+    PullPolicy, RemotePort, RestartPolicy, RunArguments, WhyArguments,
+};
+pub(crate) use debugging::proxy::ProxyArguments;
+pub(crate) use deploy::plan::{DocumentFormat, FieldManagerFlags, PlanArguments, UpArguments};
+pub(crate) use deploy::rollout::{
+    RevisionArguments, RolloutChangeArguments, RolloutCommand, RolloutStatusArguments, UndoArguments, WaitArguments,
+};
 pub(crate) use discovery::{
     ApiResourcesArguments, ClusterInfoArguments, ClusterInfoCommand, DumpArguments, ExplainArguments, ResourceOrder,
 };
-pub(crate) use file_mode::FileMode;
-pub(crate) use format::{Column, Format};
-pub(crate) use image::{ImageCommand, NodeLocation};
-pub(crate) use install::{
+pub(crate) use hints::explain;
+pub(crate) use machine::image::{ImageCommand, NodeLocation};
+pub(crate) use machine::install::{
     CheckArguments, CheckOutput, InstallCommand, InstallOptions, MachineCommand, ManArguments, UninstallArguments,
 };
-pub(crate) use kustomize::{KustomizeArguments, LoadRestrictor};
-pub(crate) use mistakes::explain;
-pub(crate) use nodes::{DrainArguments, Nodes, TaintArguments};
-pub(crate) use objects::{
-    DescribeArguments, EventsArguments, Filter, GetArguments, Output, TopArguments, TopOrder, TopWhat,
-};
-pub(crate) use operators::OperatorCommand;
-pub(crate) use outcome::{Outcome, Overrides, Printing, Validation, Writing};
-pub(crate) use plan::{Document, Owner, PlanArguments, UpArguments};
-pub(crate) use pods::{
-    AttachArguments, CpArguments, ExecArguments, ListenAddress, LogsArguments, PortForwardArguments, PortPair,
-    PullPolicy, RemotePort, Restart, RunArguments, WhyArguments,
-};
-pub(crate) use proxy::ProxyArguments;
-pub(crate) use rollout::{
-    ChangedArguments, RevisionArguments, RolloutCommand, RolloutStatusArguments, UndoArguments, WaitArguments,
-};
-pub(crate) use set::{
-    PodsArguments, SetCommand, SetEnvArguments, SetResourcesArguments, SetSelectorArguments, SetSubjectArguments,
-};
-pub(crate) use span::{Millis, Span};
-pub(crate) use typed::{Typed, spelled};
-pub(crate) use workloads::{AutoscaleArguments, ExposeArguments};
-pub(crate) use writes::{
-    Cascade, Choice, CreateArguments, DeleteArguments, DeletionOptions, DryRun, EditArguments, Files, LabelArguments,
-    ScaleArguments,
-};
-
-use clap::{Args, Parser, Subcommand, ValueEnum};
+pub(crate) use values::file_mode::FileMode;
+pub(crate) use values::format::{Column, Format};
+pub(crate) use values::span::{Millis, Span};
 
 /// A Kubernetes-style cluster in one binary: three masters, one token, no etcd.
 ///
-/// A first cluster on this machine: `xebec dev`. A real one: `xebec install server --cluster-init` on the first master; it prints
-/// how the others join.
+/// To try a cluster on this machine, run `xebec dev`. For a real cluster, run `xebec install server --cluster-init` on
+/// the first master; it prints the commands for joining the other machines.
 #[derive(Debug, Parser)]
 #[command(
     name = "xebec",
@@ -111,7 +98,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
     long_version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("XEBEC_COMMIT"), ")"),
     propagate_version = true,
     max_term_width = 100,
-    after_help = "Mistakes in the command line end with exit code 2, and not with 1 as kubectl's."
+    after_help = "Usage errors exit with code 2; kubectl exits with code 1."
 )]
 pub(crate) struct Arguments {
     #[command(flatten)]
@@ -121,59 +108,60 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    /// `--user` names a subject where a role is given to some, and no user of the kubeconfig.
-    pub(crate) fn settle(mut self) -> Arguments {
-        let gives_role = match &self.command {
+    /// Clears the kubeconfig user override for commands that grant a role, where `--user` names an RBAC subject
+    /// instead.
+    pub(crate) fn resolve_user_flag(mut self) -> Arguments {
+        let grants_role = match &self.command {
             Command::Create(arguments) => {
                 matches!(arguments.made, Some(CreateCommand::Rolebinding(_) | CreateCommand::Clusterrolebinding(_)))
             }
             Command::Workload(WorkloadCommand::Set(command)) => matches!(command, SetCommand::Subject(_)),
             _ => false,
         };
-        self.connection.given.user = self.connection.given.user.filter(|_| !gives_role);
+        self.connection.given.user = self.connection.given.user.filter(|_| !grants_role);
         self
     }
 }
 
-/// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a master
+    /// Run a master (control plane node)
     Server(Box<ServerArguments>),
     /// Run a node agent
     Agent(Box<AgentArguments>),
-    /// Lead requests from outside to pods, as Ingresses say. The cluster runs this in pods of its own
+    /// Run the ingress controller. The cluster starts this command in dedicated pods
     #[command(hide = true)]
     Ingress,
-    /// Run a whole cluster in this process: one master, one node, for trying things out
+    /// Run a development cluster with one master and one node in this process
     Dev(DevArguments),
     #[command(flatten)]
     Machine(MachineCommand),
     /// Create, list and delete join tokens; revoke bootstrap tokens
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Look at the masters, and change who they are
+    /// Show cluster status and manage the masters
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Save the state, see what is saved, restore it
+    /// Save, inspect and restore snapshots of the cluster state
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Encrypt Secrets on the masters' disks, and change their key
+    /// Manage encryption of Secrets at rest and rotate the key
     #[command(subcommand)]
     SecretsEncryption(SecretsCommand),
-    /// Show objects: `get pods`, `get pod/web-1 svc/web`, `get nodes -o wide`
+    /// Display one or many resources: `get pods`, `get pod/web-1 svc/web`, `get nodes -o wide`
     Get(GetArguments),
-    /// Show one object or several in full, with their events
+    /// Show details of one or many resources, including their events
     Describe(DescribeArguments),
-    /// Make the cluster's objects be as the files say: create what is missing, change what differs
+    /// Apply manifests: create missing resources and update those that differ
     Apply(ApplyArguments),
-    /// Show what `apply` would change; the exit code is 1 if that is something
+    /// Show what `apply` would change; exits with 1 if there are differences
     Diff(DiffArguments),
-    /// Say what `apply` would create and change, and whether the nodes have room for it; the exit code is 1 if that is something
+    /// Preview what `apply` would create and update, and whether it fits on the nodes; exits with 1 if there are
+    /// changes
     Plan(PlanArguments),
-    /// Create objects from files, or of flags; those that exist already are an error
+    /// Create resources from files or flags; fails if they already exist
     Create(CreateArguments),
-    /// Delete objects by name, by label or by file
+    /// Delete resources by name, label selector or file
     Delete(DeleteArguments),
     #[command(flatten)]
     Change(ChangeCommand),
@@ -183,86 +171,83 @@ pub(crate) enum Command {
     Pod(PodCommand),
     #[command(flatten)]
     Operator(OperatorCommand),
-    /// Show what happened, the newest last
+    /// List events, newest last
     Events(EventsArguments),
-    /// Serve the API on this machine, as you: for browsers and programs that know no certificates
+    /// Run a local proxy to the API with your credentials, for browsers and tools without client certificates
     Proxy(ProxyArguments),
-    /// Print the objects that a kustomization makes
+    /// Build a kustomization and print the resulting resources
     Kustomize(KustomizeArguments),
-    /// Look at plugins: programs called xebec-NAME or kubectl-NAME, which run as `xebec NAME`
+    /// Inspect plugins: executables named xebec-NAME or kubectl-NAME, which run as `xebec NAME`
     #[command(subcommand)]
     Plugin(PluginCommand),
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     Completion(CompletionArguments),
-    /// Print the options that every command has
+    /// Print the global options, which apply to every command
     Options,
-    /// Print this program's version, and the cluster's
+    /// Print the client and server versions
     Version(VersionArguments),
 }
 
-/// Commands about what makes pods.
+/// Commands that manage workloads.
 #[derive(Debug, Subcommand)]
 pub(crate) enum WorkloadCommand {
-    /// Apply files, and stay until all is ready or it is clear why not
+    /// Apply manifests and wait until everything is ready or the cause of a failure is known
     Up(UpArguments),
-    /// Set how many replicas something has
+    /// Set the number of replicas of a workload
     Scale(ScaleArguments),
-    /// Follow the change of a Deployment, DaemonSet or StatefulSet, undo it, begin it anew
+    /// Manage the rollout of a Deployment, DaemonSet or StatefulSet
     #[command(subcommand)]
     Rollout(RolloutCommand),
-    /// Wait until objects are as they should be
+    /// Wait for a condition on one or many resources
     Wait(WaitArguments),
-    /// Change what pods are made of: images, variables, resources, accounts
+    /// Set images, environment variables, resources or the service account of workloads
     #[command(subcommand)]
     Set(SetCommand),
-    /// Make a Service for what has pods
+    /// Expose a workload or pod as a new Service
     Expose(ExposeArguments),
-    /// Let the number of pods follow their use
+    /// Autoscale a workload based on its resource usage
     Autoscale(AutoscaleArguments),
 }
 
-/// Commands about what runs.
+/// Commands for running pods and containers.
 #[derive(Debug, Subcommand)]
 pub(crate) enum PodCommand {
-    /// Print what a container has written
+    /// Print the logs of a container
     Logs(LogsArguments),
-    /// Say why something does not run, and what to do about it
+    /// Explain why a resource is not running and how to fix it
     Why(WhyArguments),
-    /// Run a command in a container
+    /// Execute a command in a container
     Exec(ExecArguments),
-    /// Join the process that a container runs
+    /// Attach to a running container
     Attach(AttachArguments),
-    /// Look into a pod or a node with a container of your own
+    /// Start a debugging container for a pod or node
     Debug(DebugArguments),
-    /// Copy files into a container or out of it
+    /// Copy files to and from containers
     Cp(CpArguments),
-    /// Run one pod of an image
+    /// Run an image in a single pod
     Run(RunArguments),
-    /// Reach ports of a pod on this machine, until interrupted
+    /// Forward local ports to a pod until interrupted
     PortForward(PortForwardArguments),
-    /// Show what nodes or pods use now
+    /// Show the current resource usage of nodes or pods
     Top(TopArguments),
 }
 
-/// Of `completion`.
 #[derive(Debug, Args)]
 pub(crate) struct CompletionArguments {
-    /// `source <(xebec completion bash)` uses it at once
+    /// Shell to generate the script for; load it with `source <(xebec completion bash)`
     pub(crate) shell: clap_complete::Shell,
 }
 
-/// Of `version`.
 #[derive(Debug, Args)]
 pub(crate) struct VersionArguments {
-    /// Do not ask the cluster
+    /// Print only the client version, without contacting the cluster
     #[arg(long)]
     pub(crate) client: bool,
-    /// How to show it [default: in words]
+    /// Output format [default: plain text]
     #[arg(short, long, value_enum, value_name = "FORMAT")]
     pub(crate) output: Option<VersionOutput>,
 }
 
-/// How `version` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum VersionOutput {
     /// JSON
@@ -274,9 +259,9 @@ pub(crate) enum VersionOutput {
 /// `xebec plugin …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum PluginCommand {
-    /// Show all that are in the directories of $PATH
+    /// List all plugins found in $PATH
     List {
-        /// Without the directories
+        /// Print only file names, without directories
         #[arg(long)]
         name_only: bool,
     },
@@ -284,8 +269,9 @@ pub(crate) enum PluginCommand {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use clap::CommandFactory;
+
+    use super::*;
 
     #[test]
     fn no_flag_is_defined_twice() {
@@ -293,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn the_namespace_may_stand_before_or_after_the_verb() {
+    fn namespace_flag_is_accepted_before_or_after_the_command() {
         for line in [["xebec", "-n", "shop", "get", "pods"], ["xebec", "get", "pods", "-n", "shop"]] {
             let parsed = Arguments::try_parse_from(line).expect("a valid line");
             assert_eq!(parsed.connection.namespace.as_deref(), Some("shop"));
@@ -301,14 +287,16 @@ mod tests {
     }
 
     #[test]
-    fn who_gets_a_role_is_no_user_of_the_kubeconfig() {
-        let user = |line: &str| Arguments::try_parse_from(line.split(' ')).expect(line).settle().connection.given.user;
+    fn rolebinding_user_does_not_override_the_kubeconfig_user() {
+        let user = |line: &str| {
+            Arguments::try_parse_from(line.split(' ')).expect(line).resolve_user_flag().connection.given.user
+        };
         assert_eq!(user("xebec create rolebinding b --role=r --user=jane --user=joe"), None);
         assert_eq!(user("xebec get pods --user=jane").as_deref(), Some("jane"));
     }
 
     #[test]
-    fn ports_are_paired() {
+    fn port_pairs_are_parsed() {
         let named = || RemotePort::Name("https".to_owned());
         for (word, local, remote) in [
             ("80", None, RemotePort::Number(80)),

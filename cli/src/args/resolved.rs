@@ -1,6 +1,7 @@
-//! Arguments that only make sense together: they are read one by one, and then made into what commands want.
+//! Support for flags that only make sense together: clap parses them individually, and they are then combined into one
+//! value.
 
-/// Lets `$resolved` stand for the arguments of `$written`, from which it is made.
+/// Implements clap's traits for `$resolved` by parsing `$written` and calling its `resolve` method.
 macro_rules! resolved {
     ($written:ty => $resolved:ty) => {
         impl clap::FromArgMatches for $resolved {
@@ -28,7 +29,7 @@ macro_rules! resolved {
 
 pub(super) use resolved;
 
-/// A mistake in several arguments, as clap tells those of one.
-pub(super) fn refused(problem: impl std::fmt::Display) -> clap::Error {
+/// Returns a clap validation error for an invalid combination of flags.
+pub(super) fn validation_error(problem: impl std::fmt::Display) -> clap::Error {
     clap::Error::raw(clap::error::ErrorKind::ValueValidation, problem)
 }

@@ -1,4 +1,4 @@
-//! A channel on which every request carries the newest credential.
+//! A gRPC channel that attaches the current credential to every request.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use tonic::body::Body;
 use tonic::transport::Error;
 use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
-use xebec_proto::dial::{DialError, dial_by};
+use xebec_proto::dial::{DialError, dial_via};
 
 use super::Link;
-use super::traced::Traced;
+use super::traced::TracedChannel;
 
 /// Clones share one connection.
 #[derive(Clone)]
@@ -24,12 +24,12 @@ pub(crate) struct CredentialedChannel(Arc<Shared>);
 struct Shared {
     link: Link,
     connect_timeout: Duration,
-    /// With the TLS settings that it was dialled with.
-    connection: Mutex<(Arc<ClientConfig>, Traced)>,
+    /// The channel and the TLS configuration that it was dialed with.
+    connection: Mutex<(Arc<ClientConfig>, TracedChannel)>,
 }
 
 impl CredentialedChannel {
-    /// Connects now.
+    /// Connects immediately.
     pub(super) async fn open(link: Link, connect_timeout: Duration) -> Result<Self, DialError> {
         let tls = link.identity.current().await.tls.clone();
         let channel = dial(&link, &tls, connect_timeout).await?;
@@ -38,8 +38,9 @@ impl CredentialedChannel {
 }
 
 impl Shared {
-    /// A new client certificate needs a new connection. Streams go on over the old one.
-    async fn channel(&self, tls: &Arc<ClientConfig>) -> Traced {
+    /// Returns the channel, reconnecting if the client certificate has changed. Open streams continue on the old
+    /// connection.
+    async fn channel(&self, tls: &Arc<ClientConfig>) -> TracedChannel {
         let mut connection = self.connection.lock().await;
         if !Arc::ptr_eq(&connection.0, tls)
             && let Ok(channel) = dial(&self.link, tls, self.connect_timeout).await
@@ -50,19 +51,19 @@ impl Shared {
     }
 
     async fn send(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Body>, Error> {
-        let presented = self.link.identity.current().await;
-        presented.headers.add_to(request.headers_mut());
-        let answer = self.channel(&presented.tls).await.oneshot(request).await?;
-        let code = Status::from_header_map(answer.headers()).map(|status| status.code());
-        if answer.status() == StatusCode::UNAUTHORIZED || code == Some(Code::Unauthenticated) {
-            presented.refused();
+        let credential = self.link.identity.current().await;
+        credential.headers.add_to(request.headers_mut());
+        let response = self.channel(&credential.tls).await.oneshot(request).await?;
+        let code = Status::from_header_map(response.headers()).map(|status| status.code());
+        if response.status() == StatusCode::UNAUTHORIZED || code == Some(Code::Unauthenticated) {
+            credential.mark_rejected();
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
-async fn dial(link: &Link, tls: &Arc<ClientConfig>, timeout: Duration) -> Result<Traced, DialError> {
-    Ok(Traced::new(dial_by(&link.route, &link.endpoint, tls.clone(), timeout).await?, link.verbosity))
+async fn dial(link: &Link, tls: &Arc<ClientConfig>, timeout: Duration) -> Result<TracedChannel, DialError> {
+    Ok(TracedChannel::new(dial_via(&link.route, &link.endpoint, tls.clone(), timeout).await?, link.verbosity))
 }
 
 impl Service<Request<Body>> for CredentialedChannel {

@@ -1,4 +1,4 @@
-//! Requests to paths of the API, as HTTP has them: for what has no message of its own.
+//! Plain HTTP requests to API paths, for endpoints that have no gRPC method.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -11,49 +11,50 @@ use tower::ServiceExt;
 
 use super::Session;
 
-/// A good answer, whose body is on its way.
-pub(crate) struct Answer(Body);
+/// The streaming body of a successful response.
+pub(crate) struct ResponseBody(Body);
 
 impl Session {
-    /// Asks for `path` (`/healthz`, `/api/v1/nodes?limit=5`). Whatever is refused is an error, as with any other request.
-    pub(crate) async fn send(&self, method: Method, path: &str, json: Option<Bytes>) -> Result<Answer> {
-        anyhow::ensure!(path.starts_with('/'), "{path:?} is no path of the API: it begins with /");
+    /// Sends a request to `path` (`/healthz`, `/api/v1/nodes?limit=5`). An error response becomes the same kind of
+    /// error as for gRPC requests.
+    pub(crate) async fn send(&self, method: Method, path: &str, json: Option<Bytes>) -> Result<ResponseBody> {
+        anyhow::ensure!(path.starts_with('/'), "invalid API path {path:?}: must start with /");
         let mut request = Request::builder().method(method).uri(path);
         if json.is_some() {
             request = request.header(CONTENT_TYPE, "application/json");
         }
         let body = json.map_or_else(Body::empty, |json| Body::new(Full::new(json)));
-        let request = request.body(body).with_context(|| format!("{path:?} is no path of the API"))?;
-        let answer = tokio::time::timeout(self.timeout, self.channel.clone().oneshot(request)).await;
-        let answer = answer.with_context(|| format!("{path} was not answered in time"))??;
-        if answer.status().is_success() {
-            return Ok(Answer(answer.into_body()));
+        let request = request.body(body).with_context(|| format!("invalid API path {path:?}"))?;
+        let response = tokio::time::timeout(self.timeout, self.channel.clone().oneshot(request)).await;
+        let response = response.with_context(|| format!("request to {path} timed out"))??;
+        if response.status().is_success() {
+            return Ok(ResponseBody(response.into_body()));
         }
-        Err(refusal(answer).await?.into())
+        Err(error_status(response).await?.into())
     }
 
-    /// The same, read as JSON.
+    /// Sends a GET request to `path` and parses the response as JSON.
     pub(crate) async fn fetch(&self, path: &str) -> Result<Value> {
-        let answer = self.send(Method::GET, path, None).await?;
-        let body = tokio::time::timeout(self.timeout, answer.whole()).await;
-        let body = body.with_context(|| format!("{path} was not answered in time"))??;
-        serde_json::from_slice(&body).with_context(|| format!("the answer to {path} is not JSON"))
+        let response = self.send(Method::GET, path, None).await?;
+        let body = tokio::time::timeout(self.timeout, response.read_to_end()).await;
+        let body = body.with_context(|| format!("request to {path} timed out"))??;
+        serde_json::from_slice(&body).with_context(|| format!("the response from {path} is not JSON"))
     }
 }
 
-/// As gRPC would have told it.
-async fn refusal(answer: Response<Body>) -> Result<tonic::Status> {
-    let code = answer.status();
-    let body = answer.into_body().collect().await?.to_bytes();
+/// Converts an HTTP error response to the equivalent gRPC status.
+async fn error_status(response: Response<Body>) -> Result<tonic::Status> {
+    let code = response.status();
+    let body = response.into_body().collect().await?.to_bytes();
     let status: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let said = status["message"].as_str().map(str::to_owned);
-    let said = said.unwrap_or_else(|| format!("{code}: {}", String::from_utf8_lossy(&body).trim()));
+    let message = status["message"].as_str().map(str::to_owned);
+    let message = message.unwrap_or_else(|| format!("{code}: {}", String::from_utf8_lossy(&body).trim()));
     let json = if status.is_object() { body } else { Bytes::new() };
-    Ok(xebec_proto::status::to_tonic(code.as_u16(), json, said))
+    Ok(xebec_proto::status::to_tonic(code.as_u16(), json, message))
 }
 
-impl Answer {
-    /// The next part; `None` at the end.
+impl ResponseBody {
+    /// Returns the next chunk, or `None` at the end of the body.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
         while let Some(frame) = self.0.frame().await {
             if let Ok(data) = frame?.into_data() {
@@ -63,8 +64,8 @@ impl Answer {
         Ok(None)
     }
 
-    /// All of it.
-    pub(crate) async fn whole(self) -> Result<Bytes> {
+    /// Reads the body to the end.
+    pub(crate) async fn read_to_end(self) -> Result<Bytes> {
         Ok(self.0.collect().await?.to_bytes())
     }
 }

@@ -1,7 +1,7 @@
-//! The credentials that a command presents, renewed while it runs.
+//! Client credentials, refreshed while a command runs.
 //!
-//! `proxy`, `port-forward` and watches outlive the tokens of exec plugins and token files. As in client-go, a credential is renewed
-//! when it has expired and after a 401; the request that was refused is not repeated.
+//! `proxy`, `port-forward` and watches outlive the tokens of exec plugins and token files. As in client-go, a
+//! credential is refreshed when it expires and after a 401; the rejected request is not retried.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,90 +13,90 @@ use tokio::sync::Mutex;
 use xebec_proto::tls::{ClientIdentity, client_config, system_config, unverified_config};
 
 use super::credential_headers::CredentialHeaders;
-use crate::kubeconfig::{Proof, Trust};
+use crate::kubeconfig::{ServerTrust, UserAuth};
 use crate::print;
 
-/// A credential is renewed at most this long before it expires, so that it does not expire on the way.
-const MARGIN: SignedDuration = SignedDuration::from_secs(10);
-/// After a renewal has failed. A plugin may open a browser each time.
-const RETRY: SignedDuration = SignedDuration::from_secs(5);
+/// A credential is refreshed at most this long before it expires, so that it does not expire in flight.
+const RENEWAL_MARGIN: SignedDuration = SignedDuration::from_secs(10);
+/// Delay after a failed refresh. A plugin may open a browser on every attempt.
+const RENEWAL_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
-/// One credential, ready to be sent.
-pub(crate) struct Presented {
-    /// The same `Arc` for as long as the client certificate is the same.
+/// A credential in the form that requests use.
+pub(crate) struct ActiveCredential {
+    /// Remains the same `Arc` while the client certificate is unchanged.
     pub(crate) tls: Arc<ClientConfig>,
-    /// What goes with each request.
     pub(crate) headers: CredentialHeaders,
-    proof: Proof,
+    proof: UserAuth,
     renew_at: Option<Timestamp>,
-    is_refused: AtomicBool,
+    is_rejected: AtomicBool,
 }
 
-/// The newest credential of a kubeconfig's user.
+/// Holds the current credential of a kubeconfig user.
 pub(crate) struct Identity {
-    trust: Trust,
+    trust: ServerTrust,
     /// Locked during a renewal, so that concurrent requests run a plugin once.
-    newest: Mutex<Arc<Presented>>,
+    newest: Mutex<Arc<ActiveCredential>>,
 }
 
-impl Presented {
-    fn new(proof: Proof, tls: Arc<ClientConfig>) -> Result<Presented> {
+impl ActiveCredential {
+    fn new(proof: UserAuth, tls: Arc<ClientConfig>) -> Result<ActiveCredential> {
         let now = Timestamp::now();
-        let early = |end: Timestamp| end.checked_sub((end.duration_since(now) / 10).min(MARGIN)).unwrap_or(end);
+        let early = |end: Timestamp| end.checked_sub((end.duration_since(now) / 10).min(RENEWAL_MARGIN)).unwrap_or(end);
         let (headers, renew_at) = (CredentialHeaders::try_from(&proof)?, proof.expires.map(early));
-        Ok(Presented { tls, headers, proof, renew_at, is_refused: AtomicBool::new(false) })
+        Ok(ActiveCredential { tls, headers, proof, renew_at, is_rejected: AtomicBool::new(false) })
     }
 
-    /// The cluster has answered 401 to it.
-    pub(crate) fn refused(&self) {
-        self.is_refused.store(true, Ordering::Relaxed);
+    /// Records a 401 response, so that the next request refreshes the credential.
+    pub(crate) fn mark_rejected(&self) {
+        self.is_rejected.store(true, Ordering::Relaxed);
     }
 
-    fn is_due(&self) -> bool {
+    fn needs_renewal(&self) -> bool {
         let is_expired = || self.renew_at.is_some_and(|time| time <= Timestamp::now());
-        self.proof.source.is_some() && (self.is_refused.load(Ordering::Relaxed) || is_expired())
+        self.proof.source.is_some() && (self.is_rejected.load(Ordering::Relaxed) || is_expired())
     }
 }
 
 impl Identity {
-    pub(super) fn new(trust: Trust, proof: Proof) -> Result<Identity> {
+    pub(super) fn new(trust: ServerTrust, proof: UserAuth) -> Result<Identity> {
         let tls = tls(&trust, &proof)?;
-        Ok(Identity { newest: Mutex::new(Arc::new(Presented::new(proof, tls)?)), trust })
+        Ok(Identity { newest: Mutex::new(Arc::new(ActiveCredential::new(proof, tls)?)), trust })
     }
 
-    /// What to present now. If it cannot be renewed, that is the old credential: the cluster decides whether it is still valid.
-    pub(crate) async fn current(&self) -> Arc<Presented> {
+    /// Returns the credential to use now. If the refresh fails, returns the old one and lets the server decide whether
+    /// it is still valid.
+    pub(crate) async fn current(&self) -> Arc<ActiveCredential> {
         let mut newest = self.newest.lock().await;
-        if newest.is_due() {
+        if newest.needs_renewal() {
             let renewed = self.renew(&newest).await.unwrap_or_else(|error| {
-                print::note(&print::escape(&format!("Warning: the credential cannot be renewed: {error:#}")));
+                print::note(&print::escape(&format!("Warning: failed to refresh the credential: {error:#}")));
                 let (tls, headers, proof) = (newest.tls.clone(), newest.headers.clone(), newest.proof.clone());
-                let renew_at = Timestamp::now().checked_add(RETRY).ok();
-                Presented { tls, headers, proof, renew_at, is_refused: AtomicBool::new(false) }
+                let renew_at = Timestamp::now().checked_add(RENEWAL_RETRY_DELAY).ok();
+                ActiveCredential { tls, headers, proof, renew_at, is_rejected: AtomicBool::new(false) }
             });
             *newest = Arc::new(renewed);
         }
         newest.clone()
     }
 
-    async fn renew(&self, old: &Presented) -> Result<Presented> {
-        let source = old.proof.source.clone().context("it has no source")?;
+    async fn renew(&self, old: &ActiveCredential) -> Result<ActiveCredential> {
+        let source = old.proof.source.clone().context("the credential has no plugin or token file to refresh from")?;
         let proof = tokio::task::spawn_blocking(move || source.renew()).await??;
-        ensure!(proof.source.is_some(), "the token file is empty or gone");
+        ensure!(proof.source.is_some(), "the token file is empty or missing");
         let tls = if proof.certificate == old.proof.certificate { old.tls.clone() } else { tls(&self.trust, &proof)? };
-        Presented::new(proof, tls)
+        ActiveCredential::new(proof, tls)
     }
 }
 
-fn tls(trust: &Trust, proof: &Proof) -> Result<Arc<ClientConfig>> {
+fn tls(trust: &ServerTrust, proof: &UserAuth) -> Result<Arc<ClientConfig>> {
     let identity = proof.certificate.as_ref().map(|(chain, key)| ClientIdentity::from_pem(chain, key)).transpose();
-    let identity = identity.context("the user's certificate in the kubeconfig")?;
+    let identity = identity.context("invalid client certificate in the kubeconfig")?;
     let tls = match trust {
-        Trust::Authorities(authorities) => client_config(authorities, identity),
-        Trust::System => system_config(identity),
-        Trust::Anybody => unverified_config(identity),
+        ServerTrust::CaBundle(authorities) => client_config(authorities, identity),
+        ServerTrust::System => system_config(identity),
+        ServerTrust::Insecure => unverified_config(identity),
     };
-    tls.context("the certificates of the kubeconfig")
+    tls.context("cannot configure TLS with the certificates in the kubeconfig")
 }
 
 #[cfg(test)]
@@ -117,9 +117,9 @@ mod tests {
             "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:1", "insecure-skip-tls-verify": true}}],
             "users": [{"name": "u", "user": user}],
         });
-        std::fs::write(dir.join("config"), config.to_string()).expect("written");
+        std::fs::write(dir.join("config"), config.to_string()).unwrap();
         let connection = Connection { kubeconfig: Some(dir.join("config")), ..Connection::default() };
-        Link::of(&connection).expect("a kubeconfig").identity
+        Link::of(&connection).unwrap().identity
     }
 
     async fn token(identity: &Identity) -> String {
@@ -127,38 +127,38 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_plugin_is_run_again_when_its_token_has_expired_or_was_refused() {
-        let dir = tempfile::tempdir().expect("a folder");
-        let answer = dir.path().join("answer");
-        let give = |token: &str, until: &str| {
+    async fn exec_plugin_reruns_when_token_expires_or_is_rejected() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let plugin_output = dir.path().join("answer");
+        let set_token = |token: &str, until: &str| {
             let status = json!({"status": {"token": token, "expirationTimestamp": until}});
-            std::fs::write(&answer, status.to_string()).expect("written");
+            std::fs::write(&plugin_output, status.to_string()).unwrap();
         };
-        give("expired", "2000-01-01T00:00:00Z");
-        let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "cat", "args": [answer]});
+        set_token("expired", "2000-01-01T00:00:00Z");
+        let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "cat", "args": [plugin_output]});
         let identity = identity(dir.path(), &json!({"exec": exec}));
-        give("valid", "2100-01-01T00:00:00Z");
+        set_token("valid", "2100-01-01T00:00:00Z");
         assert_eq!(token(&identity).await, "valid");
-        give("next", "2100-01-01T00:00:00Z");
+        set_token("next", "2100-01-01T00:00:00Z");
         assert_eq!(token(&identity).await, "valid", "it has not expired");
-        identity.current().await.refused();
+        identity.current().await.mark_rejected();
         assert_eq!(token(&identity).await, "next");
     }
 
     #[tokio::test]
-    async fn a_token_file_is_read_again_and_an_empty_one_changes_nothing() {
-        let dir = tempfile::tempdir().expect("a folder");
+    async fn token_file_is_reread_and_ignored_when_empty() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let file = dir.path().join("token");
-        std::fs::write(&file, "first").expect("written");
+        std::fs::write(&file, "first").unwrap();
         let identity = identity(dir.path(), &json!({"tokenFile": file}));
-        std::fs::write(&file, "second").expect("written");
+        std::fs::write(&file, "second").unwrap();
         let reread =
             async || (token(&identity).await == "second").then_some(()).ok_or_else(|| wait::reason("old token"));
         wait::until_async("the new token", std::time::Duration::from_secs(60), reread)
             .await
             .expect("the file is read again");
-        std::fs::write(&file, "").expect("written");
-        identity.current().await.refused();
+        std::fs::write(&file, "").unwrap();
+        identity.current().await.mark_rejected();
         assert_eq!(token(&identity).await, "second");
     }
 }

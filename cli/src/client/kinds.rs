@@ -1,36 +1,36 @@
-//! Words to kinds: `po`, `pods`, `Pod`, `deployments.apps`, `pod/web-1`, `all`.
+//! Resolves command-line words to resource kinds: `po`, `pods`, `Pod`, `deployments.apps`, `pod/web-1`, `all`.
 
 use anyhow::{Result, bail};
 use xebec_proto::v1::{Kind, KindsRequest};
 
 use super::Session;
 
-/// A word that names no kind of this cluster.
+/// Error for a name that matches no kind served by the cluster.
 #[derive(Debug, thiserror::Error)]
-#[error("this cluster has no kind {word:?}")]
+#[error("the server doesn't have a resource type {word:?}")]
 pub(crate) struct UnknownKind {
     pub(super) word: String,
-    /// What was meant, most likely; else where all are listed.
+    /// A suggested correction, or a pointer to the list of all kinds.
     pub(crate) advice: String,
 }
 
-/// How alike two words are of which one is a slip of the other: clap takes 0.7 for flags, and kinds are more alike.
-const ALIKE: f64 = 0.8;
+/// Jaro similarity above which a word counts as a typo of a kind. clap uses 0.7 for flags, but kind names resemble each
+/// other more.
+const TYPO_SIMILARITY: f64 = 0.8;
 
 /// The kinds that the cluster serves.
 pub(crate) struct Kinds(Vec<Kind>);
 
-/// A kind, and the names asked for; none means all of it.
+/// A kind and the requested object names; no names means all objects.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Selected {
-    /// The kind.
     pub(crate) kind: Kind,
     /// In the order given.
     pub(crate) names: Vec<String>,
-    /// Where they are, if not in the session's namespace.
+    /// Overrides the session's namespace.
     pub(crate) namespace: Option<String>,
-    /// A subresource of them, or nothing.
-    pub(crate) part: String,
+    /// Subresource name, or empty.
+    pub(crate) subresource: String,
 }
 
 impl From<Vec<Kind>> for Kinds {
@@ -40,33 +40,33 @@ impl From<Vec<Kind>> for Kinds {
 }
 
 impl Kinds {
-    /// Asks the cluster.
+    /// Fetches the served kinds from the cluster.
     pub(crate) async fn fetch(session: &Session) -> Result<Kinds> {
-        let answer = session.ask(KindsRequest {}, |mut client, message| async move {
-            client.kinds(message).await.map(|answer| {
-                let cluster_id = answer.metadata().get(xebec_proto::dial::CLUSTER_ID_HEADER).cloned();
-                answer.map(|kinds| (cluster_id, kinds))
+        let response = session.call_with_retry(KindsRequest {}, |mut client, message| async move {
+            client.kinds(message).await.map(|response| {
+                let cluster_id = response.metadata().get(xebec_proto::dial::CLUSTER_ID_HEADER).cloned();
+                response.map(|kinds| (cluster_id, kinds))
             })
         });
-        let (cluster_id, answer) = answer.await?;
-        session.masters.learn(cluster_id.as_ref().and_then(|id| id.to_str().ok()), &answer.masters);
-        Ok(Kinds::from(answer.kinds))
+        let (cluster_id, response) = response.await?;
+        session.masters.update(cluster_id.as_ref().and_then(|id| id.to_str().ok()), &response.masters);
+        Ok(Kinds::from(response.kinds))
     }
 
-    /// Each in every version that is served; the preferred one comes first.
+    /// Returns every kind in every served version, preferred version first.
     pub(crate) fn all(&self) -> &[Kind] {
         &self.0
     }
 
-    /// The kind that `word` names.
+    /// Finds the kind that `word` names.
     pub(crate) fn find(&self, word: &str) -> Result<&Kind, UnknownKind> {
         let lower = word.to_ascii_lowercase();
         let (name, group) = lower.split_once('.').map_or((lower.as_str(), None), |(name, group)| (name, Some(group)));
-        let found = self.0.iter().find(|kind| is_called(kind, name) && group.is_none_or(|group| in_group(kind, group)));
+        let found = self.0.iter().find(|kind| has_name(kind, name) && group.is_none_or(|group| in_group(kind, group)));
         found.ok_or_else(|| self.unknown(word))
     }
 
-    /// The kind of a manifest.
+    /// Finds the kind for a manifest's `apiVersion` and `kind`.
     pub(crate) fn find_manifest(&self, api_version: &str, kind: &str) -> Result<&Kind, UnknownKind> {
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         let matches = |known: &&Kind| known.group == group && known.version == version && known.kind == kind;
@@ -76,20 +76,20 @@ impl Kinds {
                 Some(known) if known.kind == kind => {
                     UnknownKind { word, advice: format!("{kind} is in {}", api_version_of(known)) }
                 }
-                Some(known) => UnknownKind { word, advice: format!("kinds are written as in {}", known.kind) },
+                Some(known) => UnknownKind { word, advice: format!("kinds are case-sensitive: use {}", known.kind) },
                 None => UnknownKind { advice: self.unknown(kind).advice, word },
             }
         })
     }
 
-    /// What a command line's words name.
-    pub(crate) fn select(&self, words: &[String]) -> Result<Vec<Selected>> {
-        let Some(first) = words.first() else { bail!("name a kind, for example `pods`") };
-        if words.iter().any(|word| word.contains('/')) {
-            return words.iter().map(|word| self.select_one(word)).collect();
+    /// Resolves the positional arguments of a command to kinds and names.
+    pub(crate) fn select(&self, resource_args: &[String]) -> Result<Vec<Selected>> {
+        let Some(first) = resource_args.first() else { bail!("you must specify a resource type, for example `pods`") };
+        if resource_args.iter().any(|word| word.contains('/')) {
+            return resource_args.iter().map(|word| self.select_one(word)).collect();
         }
         let kinds = first.split(',').map(|word| self.expand(word)).collect::<Result<Vec<_>, _>>()?;
-        let names = &words[1..];
+        let names = &resource_args[1..];
         Ok(kinds
             .into_iter()
             .flatten()
@@ -103,14 +103,15 @@ impl Kinds {
                 Ok(Selected { kind: self.find(kind)?.clone(), names: vec![name.to_owned()], ..Selected::default() })
             }
             _ => bail!(
-                "{word:?} is not KIND/NAME; either all words are KIND/NAME, or the first is a kind and the others names"
+                "{word:?} is not in KIND/NAME form; use KIND/NAME for every argument, or one kind followed by \
+                 names"
             ),
         }
     }
 
-    /// `all` and other categories stand for several kinds, each in the version that comes first.
+    /// Expands `all` and other categories to their kinds, each in its preferred version.
     fn expand(&self, word: &str) -> Result<Vec<&Kind>, UnknownKind> {
-        let same = |one: &Kind, other: &Kind| (&one.group, &one.plural) == (&other.group, &other.plural);
+        let same = |a: &Kind, b: &Kind| (&a.group, &a.plural) == (&b.group, &b.plural);
         let mut members: Vec<&Kind> = Vec::new();
         for kind in self.0.iter().filter(|kind| kind.categories.iter().any(|category| category == word)) {
             if !members.iter().any(|member| same(member, kind)) {
@@ -121,27 +122,27 @@ impl Kinds {
     }
 
     fn unknown(&self, word: &str) -> UnknownKind {
-        let advice = match self.alike(word) {
-            Some(meant) => format!("did you mean {}?", meant.plural),
-            None => "`xebec api-resources` lists the kinds that there are".to_owned(),
+        let advice = match self.most_similar(word) {
+            Some(similar) => format!("did you mean {}?", similar.plural),
+            None => "run `xebec api-resources` for a list of supported resources".to_owned(),
         };
         UnknownKind { word: word.to_owned(), advice }
     }
 
-    fn alike(&self, word: &str) -> Option<&Kind> {
+    fn most_similar(&self, word: &str) -> Option<&Kind> {
         let word = word.to_ascii_lowercase();
-        let likeness = |kind: &Kind| strsim::jaro(&word, &kind.plural).max(strsim::jaro(&word, &kind.singular));
-        let best = self.0.iter().max_by(|one, other| likeness(one).total_cmp(&likeness(other)))?;
-        (likeness(best) > ALIKE).then_some(best)
+        let similarity = |kind: &Kind| strsim::jaro(&word, &kind.plural).max(strsim::jaro(&word, &kind.singular));
+        let best = self.0.iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
+        (similarity(best) > TYPO_SIMILARITY).then_some(best)
     }
 }
 
-/// `v1`, `apps/v1`
+/// Formats the `apiVersion` of a kind, such as `v1` or `apps/v1`.
 pub(crate) fn api_version_of(kind: &Kind) -> String {
     if kind.group.is_empty() { kind.version.clone() } else { format!("{}/{}", kind.group, kind.version) }
 }
 
-fn is_called(kind: &Kind, name: &str) -> bool {
+fn has_name(kind: &Kind, name: &str) -> bool {
     kind.plural == name
         || kind.singular == name
         || kind.kind.eq_ignore_ascii_case(name)
@@ -177,7 +178,8 @@ mod tests {
     fn check(words: &[&str], expected: &[(&str, &[&str])]) {
         let words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
         let selected = kinds().select(&words).expect("known kinds");
-        let found: Vec<_> = selected.iter().map(|one| (one.kind.plural.as_str(), one.names.clone())).collect();
+        let found: Vec<_> =
+            selected.iter().map(|selection| (selection.kind.plural.as_str(), selection.names.clone())).collect();
         let expected: Vec<_> = expected
             .iter()
             .map(|(kind, names)| (*kind, names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()))
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_name_a_kind_is_understood() {
+    fn resolves_plural_singular_short_and_qualified_names() {
         for word in ["po", "pods", "pod", "Pod", "PODS"] {
             check(&[word], &[("pods", &[])]);
         }
@@ -203,19 +205,19 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_is_told_with_what_was_meant() {
+    fn typo_gets_a_suggestion() {
         let advice = |word: &str| kinds().find(word).expect_err(word).advice;
         assert_eq!(advice("deploymnts"), "did you mean deployments?");
         assert_eq!(advice("pdo"), "did you mean pods?");
-        assert_eq!(advice("zebra"), "`xebec api-resources` lists the kinds that there are");
+        assert_eq!(advice("zebra"), "run `xebec api-resources` for a list of supported resources");
         let manifest = |version: &str, kind: &str| kinds().find_manifest(version, kind).expect_err(kind).advice;
         assert_eq!(manifest("extensions/v1beta1", "Deployment"), "Deployment is in apps/v1");
-        assert_eq!(manifest("apps/v1", "deployment"), "kinds are written as in Deployment");
+        assert_eq!(manifest("apps/v1", "deployment"), "kinds are case-sensitive: use Deployment");
         assert_eq!(manifest("apps/v1", "Deploymnt"), "did you mean deployments?");
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn rejects_malformed_or_unknown_selections() {
         for words in [&["pod/a", "b"][..], &["pod/"], &["pod/a/b"], &["pdo"], &["pods.apps"]] {
             let words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
             assert!(kinds().select(&words).is_err(), "{words:?}");

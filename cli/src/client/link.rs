@@ -1,39 +1,40 @@
-//! What every connection to the cluster is made of, whatever is spoken on it.
+//! Connection parameters shared by every protocol that the CLI uses to reach the cluster.
 
 use anyhow::Result;
 use xebec_proto::dial::Route;
 use xebec_proto::endpoint::Endpoint;
 
 use super::identity::Identity;
-use super::masters::Masters;
+use super::masters::MasterCache;
 use crate::args::Connection;
-use crate::kubeconfig::{self, Credentials, Trust};
+use crate::kubeconfig::{self, Credentials, ServerTrust};
 
-/// Whom to dial, as whom.
+/// The address to dial and the credentials to use.
 pub(crate) struct Link {
-    /// The master of the kubeconfig.
+    /// The server in the kubeconfig.
     pub(crate) endpoint: Endpoint,
-    /// The way to it, and the other masters.
+    /// How to reach the server, and the other masters to fail over to.
     pub(crate) route: Route,
-    /// Whom we believe, and who we are.
+    /// Trusted CAs and client credentials.
     pub(crate) identity: Identity,
-    /// How much is told of requests.
+    /// The `-v` level for request logging.
     pub(crate) verbosity: u8,
     /// The context's namespace.
     pub(super) namespace: Option<String>,
-    pub(super) masters: Masters,
+    pub(super) masters: MasterCache,
 }
 
 impl Link {
-    /// As `connection` says.
+    /// Loads the kubeconfig that `connection` selects.
     pub(crate) fn of(connection: &Connection) -> Result<Link> {
-        let Credentials { endpoint, route, trust, proof, namespace } = kubeconfig::load(connection)?;
-        // Who names a master means that one. Without an authority of its own, nobody can tell to which cluster others belong.
-        let is_fixed = connection.is_fixed || connection.given.server.is_some();
+        let Credentials { endpoint, route, trust, auth: proof, namespace } = kubeconfig::load(connection)?;
+        // No failover if the user named a server explicitly, or without a cluster CA, which is needed to verify that
+        // other masters belong to the same cluster.
+        let skips_failover = connection.is_fixed || connection.given.server.is_some();
         let cache_dir = connection.given.cache_dir.as_deref();
         let masters = match &trust {
-            Trust::Authorities(own) if !is_fixed => Masters::of(own, &endpoint, &route, cache_dir),
-            _ => Masters::default(),
+            ServerTrust::CaBundle(ca) if !skips_failover => MasterCache::for_cluster(ca, &endpoint, &route, cache_dir),
+            _ => MasterCache::default(),
         };
         let (route, identity) = (masters.extend(route), Identity::new(trust, proof)?);
         Ok(Link { endpoint, route, identity, verbosity: connection.given.v, namespace, masters })

@@ -1,9 +1,9 @@
-//! Which masters there are, kept from the last answer: when the one of the kubeconfig is gone, the others are asked.
+//! Caches the cluster's list of masters, so that the CLI can fail over when the server in the kubeconfig is down.
 //!
-//! A cluster that was restored from another's backup has the same certificate authority, so that does not identify a cluster. There is
-//! a file for each server of a kubeconfig, in the cache that kubectl has too, with the id of the cluster that answered there and its
-//! masters. One of these is used only after it has named that id. The file holds nothing secret; if it is lost, the kubeconfig's own
-//! master has to be reached once more.
+//! A cluster restored from another's backup has the same CA, so the CA does not identify a cluster. Each kubeconfig
+//! server therefore has its own file in kubectl's cache directory, holding the cluster ID that it reported and the
+//! cluster's masters. A cached master is used only after it has reported the same ID. The file holds no secrets; if it
+//! is lost, the kubeconfig's server must be reached once to rebuild it.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -14,39 +14,44 @@ use xebec_proto::endpoint::Endpoint;
 use xebec_proto::token::hex;
 
 /// More than any cluster has.
-const MOST: usize = 32;
-/// Begins the line with the cluster's id. Masters of older releases do not name it.
-const CLUSTER: &str = "cluster ";
+const MAX_MASTERS: usize = 32;
+/// Prefix of the line with the cluster ID. Masters of older releases do not report an ID.
+const CLUSTER_ID_PREFIX: &str = "cluster ";
 
-/// Where they are kept. `None`: nowhere.
+/// Path of the cache file; `None` disables the cache.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Masters(Option<PathBuf>);
+pub(super) struct MasterCache(Option<PathBuf>);
 
-impl Masters {
-    /// Of the cluster with this authority that is reached at `server` by `route`, in `folder` or where kubectl has its cache.
-    pub(super) fn of(authority: &[u8], server: &Endpoint, route: &Route, folder: Option<&Path>) -> Masters {
-        let own = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/cache"));
-        let folder = folder.map(Path::to_owned).or_else(own);
-        let way = format!("{server} {:?} {:?}\n", route.server_name, route.proxy);
-        let name = hex(&Sha256::digest([way.as_bytes(), authority].concat())[..16]);
-        Masters(folder.map(|folder| folder.join("xebec").join(name)))
+impl MasterCache {
+    /// Returns the cache for the cluster with this CA that is reached at `server` via `route`. The file is in `dir`, or
+    /// by default in kubectl's cache directory.
+    pub(super) fn for_cluster(ca: &[u8], server: &Endpoint, route: &Route, dir: Option<&Path>) -> MasterCache {
+        let default_dir = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/cache"));
+        let dir = dir.map(Path::to_owned).or_else(default_dir);
+        let key = format!("{server} {:?} {:?}\n", route.server_name, route.proxy);
+        let name = hex(&Sha256::digest([key.as_bytes(), ca].concat())[..16]);
+        MasterCache(dir.map(|dir| dir.join("xebec").join(name)))
     }
 
-    /// The route with the masters that are known; what is no address is passed over.
+    /// Adds the cached masters to `route`, skipping lines that are not valid addresses.
     pub(super) fn extend(&self, route: Route) -> Route {
         let text = self.read();
-        let cluster_id = text.lines().find_map(|line| line.strip_prefix(CLUSTER)).map(str::to_owned);
-        let addresses = text.lines().filter(|line| !line.starts_with(CLUSTER));
-        Route { others: addresses.take(MOST).filter_map(|line| line.parse().ok()).collect(), cluster_id, ..route }
+        let cluster_id = text.lines().find_map(|line| line.strip_prefix(CLUSTER_ID_PREFIX)).map(str::to_owned);
+        let addresses = text.lines().filter(|line| !line.starts_with(CLUSTER_ID_PREFIX));
+        Route {
+            others: addresses.take(MAX_MASTERS).filter_map(|line| line.parse().ok()).collect(),
+            cluster_id,
+            ..route
+        }
     }
 
-    /// Keeps them, if they are others than before. Whoever cannot write there does without.
-    pub(super) fn learn(&self, cluster_id: Option<&str>, masters: &[String]) {
-        let mut now: Vec<Endpoint> = masters.iter().filter_map(|master| master.parse().ok()).collect();
-        now.sort();
-        let heading = cluster_id.map(|id| format!("{CLUSTER}{id}\n"));
-        let text: String = heading.into_iter().chain(now.iter().map(|master| format!("{master}\n"))).collect();
-        if let Some(path) = self.0.as_deref().filter(|_| !now.is_empty() && text != self.read()) {
+    /// Saves the masters if they have changed. Write errors are ignored: the cache is optional.
+    pub(super) fn update(&self, cluster_id: Option<&str>, masters: &[String]) {
+        let mut endpoints: Vec<Endpoint> = masters.iter().filter_map(|master| master.parse().ok()).collect();
+        endpoints.sort();
+        let heading = cluster_id.map(|id| format!("{CLUSTER_ID_PREFIX}{id}\n"));
+        let text: String = heading.into_iter().chain(endpoints.iter().map(|master| format!("{master}\n"))).collect();
+        if let Some(path) = self.0.as_deref().filter(|_| !endpoints.is_empty() && text != self.read()) {
             write(path, &text).unwrap_or_default();
         }
     }
@@ -56,11 +61,11 @@ impl Masters {
     }
 }
 
-/// In one step: another command may read it now.
+/// Writes atomically, because another command may be reading the file.
 fn write(path: &Path, text: &str) -> std::io::Result<()> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    std::fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    let dir = path.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(dir)?;
+    let mut file = tempfile::NamedTempFile::new_in(dir)?;
     file.write_all(text.as_bytes())?;
     file.persist(path).map(drop).map_err(|error| error.error)
 }
@@ -69,32 +74,35 @@ fn write(path: &Path, text: &str) -> std::io::Result<()> {
 mod tests {
     use super::*;
 
-    fn of(authority: &[u8], server: &str, folder: &Path) -> Masters {
-        Masters::of(authority, &Endpoint::new(server, 6443), &Route::default(), Some(folder))
+    fn cache_for(ca: &[u8], server: &str, dir: &Path) -> MasterCache {
+        MasterCache::for_cluster(ca, &Endpoint::new(server, 6443), &Route::default(), Some(dir))
     }
 
-    fn known(masters: &Masters) -> Vec<Endpoint> {
+    fn cached(masters: &MasterCache) -> Vec<Endpoint> {
         masters.extend(Route::default()).others
     }
 
     #[test]
-    fn masters_are_remembered_for_their_cluster() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let masters = of(b"ca", "m1", folder.path());
-        assert!(known(&masters).is_empty());
-        masters.learn(Some("c1"), &["m2:6443".to_owned(), "m1:6443".to_owned(), "no address".to_owned()]);
-        assert_eq!(known(&masters), [Endpoint::new("m1", 6443), Endpoint::new("m2", 6443)]);
+    fn masters_are_cached_per_cluster() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let masters = cache_for(b"ca", "m1", dir.path());
+        assert!(cached(&masters).is_empty());
+        masters.update(Some("c1"), &["m2:6443".to_owned(), "m1:6443".to_owned(), "no address".to_owned()]);
+        assert_eq!(cached(&masters), [Endpoint::new("m1", 6443), Endpoint::new("m2", 6443)]);
         assert_eq!(masters.extend(Route::default()).cluster_id.as_deref(), Some("c1"));
-        assert!(known(&of(b"other", "m1", folder.path())).is_empty());
-        assert!(known(&of(b"ca", "spare", folder.path())).is_empty(), "a restored copy has the same authority");
-        masters.learn(None, &[]);
-        assert_eq!(known(&masters).len(), 2, "a master that is older says nothing");
+        assert!(cached(&cache_for(b"other", "m1", dir.path())).is_empty());
+        assert!(
+            cached(&cache_for(b"ca", "spare", dir.path())).is_empty(),
+            "a cluster restored from a backup has the same CA"
+        );
+        masters.update(None, &[]);
+        assert_eq!(cached(&masters).len(), 2, "the empty list from an older master must not clear the cache");
     }
 
     #[test]
-    fn who_has_no_place_for_it_does_without() {
-        let masters = of(b"ca", "m1", Path::new("/dev/null"));
-        masters.learn(None, &["m1:6443".to_owned()]);
-        assert!(known(&masters).is_empty());
+    fn unwritable_cache_is_ignored() {
+        let masters = cache_for(b"ca", "m1", Path::new("/dev/null"));
+        masters.update(None, &["m1:6443".to_owned()]);
+        assert!(cached(&masters).is_empty());
     }
 }

@@ -1,6 +1,5 @@
-//! One connection to a master, as the kubeconfig's user, and what verbs ask of it.
+//! The CLI's API client: one connection to a master, authenticated as the kubeconfig's user.
 
-mod again;
 mod aggregated;
 mod authenticated;
 mod credential_headers;
@@ -8,41 +7,42 @@ mod http;
 mod identity;
 mod kinds;
 mod link;
+pub(crate) mod local_master;
 mod masters;
 mod notices;
 mod objects;
+mod retry;
 mod traced;
-
-pub(crate) use again::is_lost;
-pub(crate) use aggregated::{AggregatedKind, look_further};
-pub(crate) use authenticated::CredentialedChannel;
-pub(crate) use http::Answer;
-pub(crate) use kinds::{Kinds, Selected, UnknownKind, api_version_of};
-pub(crate) use link::Link;
-pub(crate) use notices::warnings;
-pub(crate) use objects::{Applier, CREATOR, FIELD_MANAGER, Listed, is, is_unanswered};
-pub(crate) use traced::RequestTrace;
 
 use std::time::{Duration, Instant};
 
+pub(crate) use aggregated::{AggregatedKind, explain_unknown_kind};
 use anyhow::{Result, ensure};
-use masters::Masters;
+pub(crate) use authenticated::CredentialedChannel;
+pub(crate) use http::ResponseBody;
+pub(crate) use kinds::{Kinds, Selected, UnknownKind, api_version_of};
+pub(crate) use link::Link;
+use masters::MasterCache;
 use notices::Notices;
+pub(crate) use notices::warnings;
+pub(crate) use objects::{Applier, CREATE_FIELD_MANAGER, FIELD_MANAGER, ListQuery, has_code, is_transient};
+pub(crate) use retry::is_connection_error;
 use serde_json::Value;
+pub(crate) use traced::RequestTrace;
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::objects_client::ObjectsClient;
 use xebec_proto::v1::{Kind, Target};
 
-use crate::args::{Connection, Writing};
+use crate::args::{Connection, WriteFlags};
 
-/// To find out whether anybody answers.
-pub(crate) const CONNECT: Duration = Duration::from_secs(5);
-/// Of one message; listings come in many.
-const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
-/// Objects a request, unless somebody wants it otherwise; a listing longer than this comes in several.
-const PAGE: u32 = 500;
+/// Timeout for connecting to a master.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Size limit of one gRPC message. Lists are streamed as several messages.
+const MAX_MESSAGE_SIZE: usize = 64 * 1024 * 1024;
+/// Default number of objects per list request; longer lists are paginated.
+const DEFAULT_PAGE_SIZE: u32 = 500;
 
-/// A connection, a namespace, a deadline for each request.
+/// A connection, with the default namespace and the request timeout.
 #[derive(Clone)]
 pub(crate) struct Session {
     channel: CredentialedChannel,
@@ -50,17 +50,17 @@ pub(crate) struct Session {
     namespace: String,
     timeout: Duration,
     stale: bool,
-    page: u32,
-    writing: Writing,
-    masters: Masters,
+    page_size: u32,
+    writing: WriteFlags,
+    masters: MasterCache,
     notices: Notices,
 }
 
 impl Session {
-    /// Connects as `connection` says; where its master does not answer, to another of the cluster.
+    /// Connects to the master in `connection`, or to another master of the cluster if that one is unreachable.
     pub(crate) async fn open(connection: &Connection) -> Result<Session> {
         let link = Link::of(connection)?;
-        let timeout = CONNECT.min(connection.request_timeout.0);
+        let timeout = CONNECT_TIMEOUT.min(connection.request_timeout.0);
         let namespace = connection.namespace.clone().filter(|name| !name.is_empty()).or_else(|| link.namespace.clone());
         let (server, masters) = (link.endpoint.url(), link.masters.clone());
         let session = Session {
@@ -69,72 +69,72 @@ impl Session {
             namespace: namespace.unwrap_or_else(|| "default".to_owned()),
             timeout: connection.request_timeout.0,
             stale: false,
-            page: PAGE,
-            writing: Writing::default(),
+            page_size: DEFAULT_PAGE_SIZE,
+            writing: WriteFlags::default(),
             masters,
             notices: Notices::default(),
         };
         if connection.given.match_server_version {
-            same_version(&session.fetch("/version").await?, &xebec_api::release())?;
+            ensure_same_version(&session.fetch("/version").await?, &xebec_model::release())?;
         }
         Ok(session)
     }
 
-    /// The same for writes in another name, or with another check.
-    pub(crate) fn writing(self, writing: &Writing) -> Session {
+    /// Sets the field manager and validation mode for writes.
+    pub(crate) fn writing(self, writing: &WriteFlags) -> Session {
         Session { writing: writing.clone(), ..self }
     }
 
-    /// The same for listings in so many objects a request; 0: in one.
-    pub(crate) fn paging(self, page: u32) -> Session {
-        Session { page, ..self }
+    /// Sets the number of objects per list request; 0 disables pagination.
+    pub(crate) fn with_page_size(self, page_size: u32) -> Session {
+        Session { page_size, ..self }
     }
 
-    /// Content, if so, with what the master has that answers: reads then need no majority of the masters.
+    /// Sets whether reads may be served from the responding master's local state, which needs no quorum.
     pub(crate) fn stale(self, stale: bool) -> Session {
         Session { stale, ..self }
     }
 
-    /// The same connection, in another namespace.
-    pub(crate) fn within(&self, namespace: &str) -> Session {
+    /// Returns a session on the same connection with another default namespace.
+    pub(crate) fn in_namespace(&self, namespace: &str) -> Session {
         Session { namespace: namespace.to_owned(), ..self.clone() }
     }
 
-    /// How fresh reads must be, as the API says it.
+    /// Returns the `resourceVersion` parameter for the required read consistency.
     fn resource_version(&self) -> String {
         if self.stale { "0".to_owned() } else { String::new() }
     }
 
-    /// Where the API is: `https://m1:6443`.
+    /// Returns the API server URL, such as `https://m1:6443`.
     pub(crate) fn server(&self) -> &str {
         &self.server
     }
 
-    /// The namespace of whatever names none.
+    /// Returns the default namespace.
     pub(crate) fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// The object API.
+    /// Returns a client for the object API.
     pub(crate) fn objects(&self) -> ObjectsClient<CredentialedChannel> {
         let client = ObjectsClient::new(self.channel.clone());
-        client.max_decoding_message_size(LARGEST_MESSAGE).max_encoding_message_size(LARGEST_MESSAGE)
+        client.max_decoding_message_size(MAX_MESSAGE_SIZE).max_encoding_message_size(MAX_MESSAGE_SIZE)
     }
 
-    /// The cluster API.
+    /// Returns a client for the cluster API.
     pub(crate) fn cluster(&self) -> ClusterClient<CredentialedChannel> {
-        ClusterClient::new(self.channel.clone()).max_decoding_message_size(LARGEST_MESSAGE)
+        ClusterClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
     }
 
-    /// A request that must be answered in time.
+    /// Wraps `message` in a request with the session's timeout.
     pub(crate) fn request<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         request.set_timeout(self.timeout);
         request
     }
 
-    /// The answer to `message`, which `call` sends; again, as long as it is certain that nothing was done.
-    pub(crate) async fn ask<M, A, F>(
+    /// Sends `message` with `call`. Retries within the timeout, as long as the failed request certainly had no effect.
+    pub(crate) async fn call_with_retry<M, A, F>(
         &self,
         message: M,
         call: impl Fn(ObjectsClient<CredentialedChannel>, tonic::Request<M>) -> F,
@@ -147,24 +147,25 @@ impl Session {
         loop {
             let (mut request, before) = (self.request(message.clone()), start.elapsed());
             request.set_timeout(self.timeout.saturating_sub(before));
-            let refused = match call(self.objects(), request).await {
-                Ok(answer) => {
-                    self.notices.tell(answer.metadata());
-                    return Ok(answer.into_inner());
+            let error = match call(self.objects(), request).await {
+                Ok(response) => {
+                    self.notices.print_warnings(response.metadata());
+                    return Ok(response.into_inner());
                 }
-                Err(refused) => refused,
+                Err(error) => error,
             };
             let spent = start.elapsed();
-            let pause = again::pause(&refused, spent, spent.saturating_sub(before), self.timeout);
-            let Some(pause) = pause else { return Err(refused.into()) };
-            if spent > again::ELECTION {
-                self.notices.tell_of_waiting(refused.message());
+            let pause = retry::pause(&error, spent, spent.saturating_sub(before), self.timeout);
+            let Some(pause) = pause else { return Err(error.into()) };
+            if spent > retry::NOTIFY_AFTER {
+                self.notices.print_retry_reason(error.message());
             }
             tokio::time::sleep(pause).await;
         }
     }
 
-    /// `kind` in `namespace`, or in ours; cluster-scoped kinds are in none.
+    /// Addresses an object of `kind` in `namespace`, or in the default namespace. Cluster-scoped kinds get no
+    /// namespace.
     pub(crate) fn target(&self, kind: &Kind, namespace: Option<&str>, name: &str) -> Target {
         let namespace = if kind.namespaced { namespace.unwrap_or(&self.namespace) } else { "" };
         Target {
@@ -178,23 +179,24 @@ impl Session {
     }
 }
 
-/// Refuses a master that is of another release.
-fn same_version(master: &Value, own: &Value) -> Result<()> {
-    let [master, own] = [&master["gitVersion"], &own["gitVersion"]];
-    ensure!(master == own, "--match-server-version: the master has version {master}, and this program {own}");
+/// Fails if the master's version differs from the client's.
+fn ensure_same_version(master: &Value, client: &Value) -> Result<()> {
+    let [master, client] = [&master["gitVersion"], &client["gitVersion"]];
+    ensure!(master == client, "--match-server-version: server version {master} differs from client version {client}");
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
 
+    use super::*;
+
     #[test]
-    fn a_master_of_another_version_is_refused_with_both() {
-        let [one, other] = ["v1", "v2"].map(|version| json!({"gitVersion": version}));
-        assert!(same_version(&one, &one).is_ok());
-        let refused = same_version(&one, &other).expect_err("they differ").to_string();
-        assert!(refused.contains("v1") && refused.contains("v2"), "{refused}");
+    fn version_mismatch_error_names_both_versions() {
+        let [first, second] = ["v1", "v2"].map(|version| json!({"gitVersion": version}));
+        assert!(ensure_same_version(&first, &first).is_ok());
+        let error = ensure_same_version(&first, &second).expect_err("the versions differ").to_string();
+        assert!(error.contains("v1") && error.contains("v2"), "{error}");
     }
 }

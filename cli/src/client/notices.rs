@@ -1,4 +1,4 @@
-//! What the cluster says beside its answers, for people: each notice once a command.
+//! Prints the warnings that the server sends with its responses, each at most once per command.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,37 +9,37 @@ use xebec_proto::warnings as sent;
 
 use crate::print;
 
-/// Of this command, on whatever connection.
+/// Number of warnings that this command has printed, across all connections.
 static WARNINGS: AtomicUsize = AtomicUsize::new(0);
 
-/// How many the cluster has given.
+/// Returns the number of server warnings printed so far.
 pub(crate) fn warnings() -> usize {
     WARNINGS.load(Ordering::Relaxed)
 }
 
-/// What was told already. A clone knows the same.
+/// The messages printed so far, shared between clones.
 #[derive(Clone, Default)]
 pub(super) struct Notices(Arc<Mutex<BTreeSet<String>>>);
 
 impl Notices {
-    /// Tells what is new in an answer.
-    pub(super) fn tell(&self, answer: &MetadataMap) {
-        for notice in self.untold(sent::of(answer)) {
+    /// Prints the warnings of a response that have not been printed yet.
+    pub(super) fn print_warnings(&self, metadata: &MetadataMap) {
+        for notice in self.filter_new(sent::from_metadata(metadata)) {
             WARNINGS.fetch_add(1, Ordering::Relaxed);
             print::note(&format!("Warning: {}", print::escape(&notice)));
         }
     }
 
-    /// Tells a person why there is no answer yet.
-    pub(super) fn tell_of_waiting(&self, why: &str) {
-        for why in self.untold(vec![why.to_owned()]) {
-            print::note(&format!("{}; trying again until --request-timeout", print::escape(&why)));
+    /// Prints why a request is being retried.
+    pub(super) fn print_retry_reason(&self, reason: &str) {
+        for reason in self.filter_new(vec![reason.to_owned()]) {
+            print::note(&format!("{}; retrying until --request-timeout expires", print::escape(&reason)));
         }
     }
 
-    fn untold(&self, notices: Vec<String>) -> Vec<String> {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notices.into_iter().filter(|notice| told.insert(notice.clone())).collect()
+    fn filter_new(&self, notices: Vec<String>) -> Vec<String> {
+        let mut printed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        notices.into_iter().filter(|notice| printed.insert(notice.clone())).collect()
     }
 }
 
@@ -47,14 +47,14 @@ impl Notices {
 mod tests {
     use super::*;
 
-    fn said(words: &[&str]) -> Vec<String> {
+    fn strings(words: &[&str]) -> Vec<String> {
         words.iter().map(|word| (*word).to_owned()).collect()
     }
 
     #[test]
-    fn a_folder_of_like_objects_is_told_of_once() {
+    fn repeated_warning_is_printed_once() {
         let notices = Notices::default();
-        assert_eq!(notices.untold(said(&["a", "b"])), ["a", "b"]);
-        assert_eq!(notices.clone().untold(said(&["b", "c"])), ["c"]);
+        assert_eq!(notices.filter_new(strings(&["a", "b"])), ["a", "b"]);
+        assert_eq!(notices.clone().filter_new(strings(&["b", "c"])), ["c"]);
     }
 }

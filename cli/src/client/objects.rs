@@ -1,4 +1,4 @@
-//! The seven verbs, in the shape that this program's commands want them.
+//! Convenience wrappers for the verbs of the object API: get, list, watch, create, update, patch and delete.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -12,155 +12,163 @@ use xebec_proto::v1::{
 use super::Session;
 use crate::args::{Filter, Validation};
 
-/// Who we are in managed fields.
+/// The CLI's default field manager.
 pub(crate) const FIELD_MANAGER: &str = "xebec";
-/// The same where somebody has said all that an object is to be, so that `apply` can tell that from changes of a part.
-pub(crate) const CREATOR: &str = "xebec-create";
+/// Field manager for writes of a whole object, so that `apply` can distinguish them from partial changes.
+pub(crate) const CREATE_FIELD_MANAGER: &str = "xebec-create";
 
-/// Objects, or tables of them, and the revision they are true at.
-pub(crate) struct ListAnswer {
+/// The listed objects or tables, and the revision of the list.
+pub(crate) struct ListResult {
     /// One JSON document each.
     pub(crate) items: Vec<Value>,
-    /// To watch from.
+    /// The revision to start a watch from.
     pub(crate) revision: u64,
 }
 
-/// What to list: a kind, or one object of it by name.
-pub(crate) struct Listed<'a> {
-    /// The kind.
+/// Parameters of a list or watch.
+pub(crate) struct ListQuery<'a> {
     pub(crate) kind: &'a Kind,
-    /// Only this one.
+    /// Restricts the result to the object with this name.
     pub(crate) name: Option<&'a str>,
-    /// Which of them.
     pub(crate) filter: &'a Filter,
-    /// As objects or as tables.
+    /// Whether to return objects or tables.
     pub(crate) representation: Representation,
 }
 
-/// In whose name a configuration is applied, and how.
+/// Options of a server-side apply.
 #[derive(Clone, Copy)]
 pub(crate) struct Applier<'a> {
-    /// Who owns the fields.
+    /// The field manager.
     pub(crate) manager: &'a str,
-    /// Take over what others own.
+    /// Takes ownership of conflicting fields.
     pub(crate) force: bool,
-    /// Check everything and store nothing.
+    /// Validates without persisting.
     pub(crate) dry_run: bool,
 }
 
 impl Session {
-    /// One object. An error that says it does not exist is a status with code NotFound.
+    /// Gets one object. If it does not exist, the error is a status with code NotFound.
     pub(crate) async fn get(&self, target: Target, representation: Representation) -> Result<Value> {
         let resource_version = self.resource_version();
         let message = GetRequest { target: Some(target), representation: representation.into(), resource_version };
-        let answer = self.ask(message, |mut client, message| async move { client.get(message).await });
-        parse(&answer.await?.json)
+        let response = self.call_with_retry(message, |mut client, message| async move { client.get(message).await });
+        parse(&response.await?.json)
     }
 
-    /// The same, where absence is no error.
+    /// Gets one object, or `None` if it does not exist.
     pub(crate) async fn find(&self, target: Target) -> Result<Option<Value>> {
         match self.get(target, Representation::Object).await {
             Ok(object) => Ok(Some(object)),
-            Err(error) if is(&error, tonic::Code::NotFound) => Ok(None),
+            Err(error) if has_code(&error, tonic::Code::NotFound) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// All of them, page by page.
-    pub(crate) async fn list(&self, what: &Listed<'_>) -> Result<ListAnswer> {
-        let mut answer = ListAnswer { items: Vec::new(), revision: 0 };
+    /// Lists all matching objects, following pagination.
+    pub(crate) async fn list(&self, query: &ListQuery<'_>) -> Result<ListResult> {
+        let mut response = ListResult { items: Vec::new(), revision: 0 };
         let mut token = String::new();
         loop {
-            token = self.list_page(what, token, &mut answer).await?;
+            token = self.list_page(query, token, &mut response).await?;
             if token.is_empty() {
-                return Ok(answer);
+                return Ok(response);
             }
         }
     }
 
-    /// Shows all of them, and keeps none: for many that matter little each.
-    pub(crate) async fn each(&self, what: &Listed<'_>, mut see: impl FnMut(Value) -> Result<()>) -> Result<()> {
+    /// Calls `visit` for each matching object, holding only one page in memory.
+    pub(crate) async fn for_each(
+        &self,
+        query: &ListQuery<'_>,
+        mut visit: impl FnMut(Value) -> Result<()>,
+    ) -> Result<()> {
         let mut token = String::new();
         loop {
-            let mut page = ListAnswer { items: Vec::new(), revision: 0 };
-            token = self.list_page(what, token, &mut page).await?;
-            page.items.into_iter().try_for_each(&mut see)?;
+            let mut page = ListResult { items: Vec::new(), revision: 0 };
+            token = self.list_page(query, token, &mut page).await?;
+            page.items.into_iter().try_for_each(&mut visit)?;
             if token.is_empty() {
                 return Ok(());
             }
         }
     }
 
-    /// Appends one page; returns the token of the next.
-    async fn list_page(&self, what: &Listed<'_>, token: String, answer: &mut ListAnswer) -> Result<String> {
+    /// Appends one page to `response` and returns the continue token.
+    async fn list_page(&self, query: &ListQuery<'_>, token: String, response: &mut ListResult) -> Result<String> {
         let message = ListRequest {
-            target: Some(self.scope(what)),
-            label_selector: what.filter.selector.clone().unwrap_or_default(),
-            field_selector: field_selector(what),
-            limit: self.page,
+            target: Some(self.scope(query)),
+            label_selector: query.filter.selector.clone().unwrap_or_default(),
+            field_selector: field_selector(query),
+            limit: self.page_size,
             continue_token: token,
             resource_version: self.resource_version(),
-            representation: what.representation.into(),
+            representation: query.representation.into(),
         };
-        let mut chunks = self.ask(message, |mut client, message| async move { client.list(message).await }).await?;
+        let mut chunks =
+            self.call_with_retry(message, |mut client, message| async move { client.list(message).await }).await?;
         let mut next = String::new();
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk?;
-            answer.revision = answer.revision.max(chunk.revision);
+            response.revision = response.revision.max(chunk.revision);
             next = if chunk.continue_token.is_empty() { next } else { chunk.continue_token };
-            answer.items.extend(chunk.items.iter().map(parse).collect::<Result<Vec<_>>>()?);
+            response.items.extend(chunk.items.iter().map(parse).collect::<Result<Vec<_>>>()?);
         }
         Ok(next)
     }
 
-    /// What happens after `revision`, without end.
-    pub(crate) async fn watch(&self, what: &Listed<'_>, revision: u64) -> Result<tonic::Streaming<WatchEvent>> {
+    /// Watches for changes after `revision`, with no timeout.
+    pub(crate) async fn watch(&self, query: &ListQuery<'_>, revision: u64) -> Result<tonic::Streaming<WatchEvent>> {
         let message = WatchRequest {
-            target: Some(self.scope(what)),
-            label_selector: what.filter.selector.clone().unwrap_or_default(),
-            field_selector: field_selector(what),
+            target: Some(self.scope(query)),
+            label_selector: query.filter.selector.clone().unwrap_or_default(),
+            field_selector: field_selector(query),
             resource_version: revision.to_string(),
-            representation: what.representation.into(),
+            representation: query.representation.into(),
             ..WatchRequest::default()
         };
         Ok(self.objects().watch(message).await?.into_inner())
     }
 
-    /// A new object.
     pub(crate) async fn create(&self, target: Target, object: &Value, dry_run: bool) -> Result<Value> {
-        let message =
-            CreateRequest { target: Some(target), json: encode(object)?, options: Some(self.creating(dry_run)) };
-        let answer = self.ask(message, |mut client, message| async move { client.create(message).await });
-        parse(&answer.await?.json)
+        let message = CreateRequest {
+            target: Some(target),
+            json: encode(object)?,
+            options: Some(self.whole_object_options(dry_run)),
+        };
+        let response = self.call_with_retry(message, |mut client, message| async move { client.create(message).await });
+        parse(&response.await?.json)
     }
 
-    /// The whole object, or a part of it, in place of what is there.
+    /// Replaces the object or its subresource.
     pub(crate) async fn update(&self, target: Target, object: &Value, dry_run: bool) -> Result<Value> {
-        let message =
-            UpdateRequest { target: Some(target), json: encode(object)?, options: Some(self.creating(dry_run)) };
-        let answer = self.ask(message, |mut client, message| async move { client.update(message).await });
-        parse(&answer.await?.json)
+        let message = UpdateRequest {
+            target: Some(target),
+            json: encode(object)?,
+            options: Some(self.whole_object_options(dry_run)),
+        };
+        let response = self.call_with_retry(message, |mut client, message| async move { client.update(message).await });
+        parse(&response.await?.json)
     }
 
-    /// A JSON merge patch.
+    /// Sends a JSON merge patch.
     pub(crate) async fn merge(&self, target: Target, patch: &Value, dry_run: bool) -> Result<Value> {
         self.patch(target, patch_request::Type::Merge, patch, dry_run).await
     }
 
-    /// A configuration, merged by the cluster.
-    pub(crate) async fn apply(&self, target: Target, config: &Value, by: &Applier<'_>) -> Result<Value> {
-        let options = WriteOptions { field_manager: by.manager.to_owned(), ..self.options(by.dry_run) };
+    /// Applies a configuration with server-side apply.
+    pub(crate) async fn apply(&self, target: Target, config: &Value, applier: &Applier<'_>) -> Result<Value> {
+        let options = WriteOptions { field_manager: applier.manager.to_owned(), ..self.options(applier.dry_run) };
         let message = PatchRequest {
             target: Some(target),
             r#type: patch_request::Type::Apply.into(),
             patch: encode(config)?,
             options: Some(options),
-            force: by.force,
+            force: applier.force,
         };
         self.send_patch(message).await
     }
 
-    /// A patch of any type but the one above.
+    /// Sends a patch of any type except apply.
     pub(crate) async fn patch(
         &self,
         target: Target,
@@ -179,22 +187,22 @@ impl Session {
     }
 
     async fn send_patch(&self, message: PatchRequest) -> Result<Value> {
-        let answer = self.ask(message, |mut client, message| async move { client.patch(message).await });
-        parse(&answer.await?.json)
+        let response = self.call_with_retry(message, |mut client, message| async move { client.patch(message).await });
+        parse(&response.await?.json)
     }
 
-    /// The object while it terminates, or a Status when it is gone.
+    /// Returns the object if it is still terminating, or a Status if it has been deleted.
     pub(crate) async fn delete(&self, target: Target, options: &Value) -> Result<Value> {
         let message = DeleteRequest { target: Some(target), options_json: encode(options)? };
-        let answer = self.ask(message, |mut client, message| async move { client.delete(message).await });
-        parse(&answer.await?.json)
+        let response = self.call_with_retry(message, |mut client, message| async move { client.delete(message).await });
+        parse(&response.await?.json)
     }
 
-    /// For whole objects.
-    fn creating(&self, dry_run: bool) -> WriteOptions {
+    /// Returns the write options for requests that send a whole object.
+    fn whole_object_options(&self, dry_run: bool) -> WriteOptions {
         let options = self.options(dry_run);
         match options.field_manager == FIELD_MANAGER {
-            true => WriteOptions { field_manager: CREATOR.to_owned(), ..options },
+            true => WriteOptions { field_manager: CREATE_FIELD_MANAGER.to_owned(), ..options },
             false => options,
         }
     }
@@ -209,15 +217,15 @@ impl Session {
         WriteOptions { dry_run, field_manager, field_validation: field_validation.to_owned() }
     }
 
-    fn scope(&self, what: &Listed<'_>) -> Target {
-        let namespace = what.filter.all_namespaces.then_some("");
-        self.target(what.kind, namespace, "")
+    fn scope(&self, query: &ListQuery<'_>) -> Target {
+        let namespace = query.filter.all_namespaces.then_some("");
+        self.target(query.kind, namespace, "")
     }
 }
 
-fn field_selector(what: &Listed<'_>) -> String {
-    let name = what.name.map(|name| format!("metadata.name={name}"));
-    [name, what.filter.field_selector.clone()].into_iter().flatten().collect::<Vec<_>>().join(",")
+fn field_selector(query: &ListQuery<'_>) -> String {
+    let name = query.name.map(|name| format!("metadata.name={name}"));
+    [name, query.filter.field_selector.clone()].into_iter().flatten().collect::<Vec<_>>().join(",")
 }
 
 fn encode(value: &Value) -> Result<Bytes> {
@@ -225,16 +233,16 @@ fn encode(value: &Value) -> Result<Bytes> {
 }
 
 fn parse(bytes: &Bytes) -> Result<Value> {
-    serde_json::from_slice(bytes).context("the cluster's answer is not JSON")
+    serde_json::from_slice(bytes).context("the server's response is not JSON")
 }
 
-/// Whether the cluster has refused with this word.
-pub(crate) fn is(error: &anyhow::Error, code: tonic::Code) -> bool {
+/// Whether `error` is an API status with this code.
+pub(crate) fn has_code(error: &anyhow::Error, code: tonic::Code) -> bool {
     error.downcast_ref::<tonic::Status>().is_some_and(|status| status.code() == code)
 }
 
-/// Whether nobody has answered, be it that the masters are busy: it may be otherwise in a moment.
-pub(crate) fn is_unanswered(error: &anyhow::Error) -> bool {
+/// Whether the request got no response or the masters are overloaded, so that a retry may succeed.
+pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
     use tonic::Code::{Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown};
-    [Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown].into_iter().any(|code| is(error, code))
+    [Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown].into_iter().any(|code| has_code(error, code))
 }

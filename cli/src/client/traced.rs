@@ -1,4 +1,4 @@
-//! What `-v` tells: each request to the cluster, how it was answered, and how soon.
+//! Request logging for `-v`: each request to the cluster, with its status and latency.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -12,23 +12,23 @@ use tower::Service;
 
 use crate::print;
 
-/// The level from which on kubectl tells of requests too.
-const REQUESTS: u8 = 6;
+/// The verbosity from which kubectl also logs requests.
+const REQUEST_LOG_LEVEL: u8 = 6;
 
-/// A channel on which requests are told of, if somebody wants that.
+/// A channel that logs requests if the verbosity is high enough.
 #[derive(Clone)]
-pub(crate) struct Traced {
+pub(crate) struct TracedChannel {
     channel: Channel,
     level: u8,
 }
 
-impl Traced {
-    pub(super) fn new(channel: Channel, level: u8) -> Traced {
-        Traced { channel, level }
+impl TracedChannel {
+    pub(super) fn new(channel: Channel, level: u8) -> TracedChannel {
+        TracedChannel { channel, level }
     }
 }
 
-impl Service<Request<Body>> for Traced {
+impl Service<Request<Body>> for TracedChannel {
     type Response = Response<Body>;
     type Error = Error;
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Error>> + Send>>;
@@ -38,43 +38,47 @@ impl Service<Request<Body>> for Traced {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let asked = RequestTrace::new(self.level, &request);
-        let answer = self.channel.call(request);
+        let trace = RequestTrace::new(self.level, &request);
+        let response = self.channel.call(request);
         Box::pin(async move {
-            let answer = answer.await;
-            asked.tell(answer.as_ref());
-            answer
+            let response = response.await;
+            trace.log(response.as_ref());
+            response
         })
     }
 }
 
-/// A request that is on its way; `None` if nobody wants to hear of it.
+/// Description and start time of an in-flight request; `None` if request logging is off.
 pub(crate) struct RequestTrace(Option<(String, Instant)>);
 
 impl RequestTrace {
     pub(crate) fn new<B>(level: u8, request: &Request<B>) -> RequestTrace {
-        let what = || (format!("{} {}", request.method(), request.uri()), Instant::now());
-        RequestTrace((level >= REQUESTS).then(what))
+        let description = || (format!("{} {}", request.method(), request.uri()), Instant::now());
+        RequestTrace((level >= REQUEST_LOG_LEVEL).then(description))
     }
 
-    /// Says what came of it. Of a stream, that is its beginning.
-    pub(crate) fn tell<B, E: std::fmt::Display>(self, answer: Result<&Response<B>, E>) {
-        if let Some((what, since)) = self.0 {
-            print::note(&print::escape(&line(&what, answer, since.elapsed())));
+    /// Logs the outcome. For a stream, this is the status at its start.
+    pub(crate) fn log<B, E: std::fmt::Display>(self, response: Result<&Response<B>, E>) {
+        if let Some((description, since)) = self.0 {
+            print::note(&print::escape(&format_line(&description, response, since.elapsed())));
         }
     }
 }
 
-/// gRPC refuses with a good status of HTTP and one of its own.
-fn line<B, E: std::fmt::Display>(what: &str, answer: Result<&Response<B>, E>, took: Duration) -> String {
-    let outcome = match answer {
-        Ok(answer) => match Status::from_header_map(answer.headers()) {
+/// Formats the log line. gRPC errors have HTTP status 200, so the gRPC status takes precedence.
+fn format_line<B, E: std::fmt::Display>(
+    description: &str,
+    response: Result<&Response<B>, E>,
+    took: Duration,
+) -> String {
+    let outcome = match response {
+        Ok(response) => match Status::from_header_map(response.headers()) {
             Some(status) => format!("{:?}", status.code()),
-            None => answer.status().to_string(),
+            None => response.status().to_string(),
         },
         Err(error) => error.to_string(),
     };
-    format!("{what}: {outcome} in {} ms", took.as_millis())
+    format!("{description}: {outcome} in {} ms", took.as_millis())
 }
 
 #[cfg(test)]
@@ -82,22 +86,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_told_with_its_outcome_and_its_time() {
+    fn log_line_has_status_and_latency() {
         let check = |status: Option<&str>, expected: &str| {
-            let answer =
-                status.into_iter().fold(Response::builder(), |answer, code| answer.header("grpc-status", code));
-            let answer = answer.body(()).expect("an answer");
-            assert_eq!(line("POST /a/Get", Ok::<_, Error>(&answer), Duration::from_millis(12)), expected);
+            let response =
+                status.into_iter().fold(Response::builder(), |response, code| response.header("grpc-status", code));
+            let response = response.body(()).expect("a valid response");
+            assert_eq!(format_line("POST /a/Get", Ok::<_, Error>(&response), Duration::from_millis(12)), expected);
         };
         check(None, "POST /a/Get: 200 OK in 12 ms");
         check(Some("5"), "POST /a/Get: NotFound in 12 ms");
-        let lost = line("GET /version", Err::<&Response<()>, _>("connection lost"), Duration::ZERO);
+        let lost = format_line("GET /version", Err::<&Response<()>, _>("connection lost"), Duration::ZERO);
         assert_eq!(lost, "GET /version: connection lost in 0 ms");
     }
 
     #[test]
-    fn who_wants_to_hear_less_hears_nothing() {
-        let told = |level| RequestTrace::new(level, &Request::new(())).0.is_some();
-        assert_eq!([0, 5, 6, 9].map(told), [false, false, true, true]);
+    fn requests_are_logged_from_verbosity_6() {
+        let is_logged = |level| RequestTrace::new(level, &Request::new(())).0.is_some();
+        assert_eq!([0, 5, 6, 9].map(is_logged), [false, false, true, true]);
     }
 }

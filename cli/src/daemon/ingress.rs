@@ -1,58 +1,55 @@
-//! `xebec ingress`: the proxy for Ingresses and Gateways. It runs in pods of its own, one on each node, as an account that may read what it
-//! needs.
-//!
-//! ```text
-//! follow, one for each kind and each Secret ──▶ feed: world, table ──▶ proxy
-//!    └─ sessions: new connections, new tokens      └─▶ tell: events for what is wrong
-//! ```
-//!
-//! Without the masters it goes on with what it heard last.
-
-mod feed;
-mod follow;
-mod sessions;
-mod tell;
+//! Implements `xebec ingress`: starts the proxy for Ingresses and Gateways, and its watch loop. It runs as one pod per
+//! node, with a service account that can read only what it needs.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use async_trait::async_trait;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use serde_json::Value;
 use tokio::net::TcpListener;
-use xebec_api::ingress_class::PROXY_STATUS_PORT;
+use tonic::{Status, Streaming};
 use xebec_ingress::proxy::{Config, Listeners, Proxy};
+use xebec_ingress::watch::{self, ApiError, ApiSession, Connector};
+use xebec_model::networking::ingress_class::PROXY_STATUS_PORT;
+use xebec_proto::v1::{Target, WatchEvent, WatchRequest};
 
 use super::log;
 use super::signals::Signals;
 use crate::args::Connection;
+use crate::client::Session;
 
-/// Ports that need no rights; the pod has them as 80 and 443 of its node.
-const HTTP: u16 = 8080;
-const HTTPS: u16 = 8443;
-/// Connections of clients, if as many files may be open.
-const CONNECTIONS: usize = 16_384;
-/// Until everybody has heard that this proxy is not ready any more.
-const NOTICE: Duration = Duration::from_secs(5);
-/// Together with the notice less than the 30 seconds that a pod has for its end.
-const DRAIN: Duration = Duration::from_secs(20);
+/// Unprivileged ports; the pod maps them to host ports 80 and 443.
+const HTTP_PORT: u16 = 8080;
+const HTTPS_PORT: u16 = 8443;
+/// Limit on client connections, if the open file limit allows as many.
+const MAX_CONNECTIONS: usize = 16_384;
+/// Time at shutdown for the proxy's not-ready status to propagate.
+const SHUTDOWN_DELAY: Duration = Duration::from_secs(5);
+/// Time to drain connections. Together with `SHUTDOWN_DELAY`, it is below the pod's 30-second termination grace period.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Runs until asked to end.
+/// Runs until a termination signal arrives.
 pub(crate) async fn run(connection: Connection) -> Result<()> {
     log::start()?;
     let signals = Signals::catch()?;
-    let listeners =
-        Listeners { http: listen(HTTP).await?, https: listen(HTTPS).await?, status: listen(PROXY_STATUS_PORT).await? };
-    let config = Config { connections: connections()?, notice: NOTICE, drain: DRAIN };
+    let listeners = Listeners {
+        http: listen(HTTP_PORT).await?,
+        https: listen(HTTPS_PORT).await?,
+        status: listen(PROXY_STATUS_PORT).await?,
+    };
+    let config = Config { connections: connections()?, notice: SHUTDOWN_DELAY, drain: DRAIN_TIMEOUT };
     let proxy = Arc::new(Proxy::start(listeners, config).context("start the proxy")?);
-    let feeding = tokio::spawn(feed::run(connection, proxy.clone()));
+    let sync_task = tokio::spawn(watch::run(Box::new(connection), proxy.clone()));
     signals.wait().await;
     proxy.shutdown().await;
-    feeding.abort();
+    sync_task.abort();
     Ok(())
 }
 
-/// At the addresses of both families, unless the kernel has only IPv4.
+/// Listens on both IP families, or on IPv4 if the kernel has no IPv6.
 async fn listen(port: u16) -> Result<TcpListener> {
     if let Ok(listener) = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
         return Ok(listener);
@@ -60,9 +57,36 @@ async fn listen(port: u16) -> Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.with_context(|| format!("listen on port {port}"))
 }
 
-/// Each needs a file descriptor, and another one to a pod; and so does each of as many clients that send datagrams.
+/// Raises the open file limit and derives the connection limit from it. Each connection needs one descriptor for the
+/// client and one for the pod, and so does each of as many UDP clients.
 fn connections() -> Result<usize> {
-    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).context("find out how many files may be open")?;
-    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).context("have as many files open as may be")?;
-    Ok(usize::try_from(hard / 4).unwrap_or(CONNECTIONS).clamp(1, CONNECTIONS))
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).context("read the open file limit")?;
+    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).context("raise the open file limit")?;
+    Ok(usize::try_from(hard / 4).unwrap_or(MAX_CONNECTIONS).clamp(1, MAX_CONNECTIONS))
+}
+
+#[async_trait]
+impl Connector for Connection {
+    async fn connect(&self) -> Result<Arc<dyn ApiSession>, ApiError> {
+        Ok(Arc::new(Session::open(self).await.map_err(api_error)?))
+    }
+}
+
+#[async_trait]
+impl ApiSession for Session {
+    async fn watch(&self, request: WatchRequest) -> Result<Streaming<WatchEvent>, Status> {
+        self.objects().watch(request).await.map(tonic::Response::into_inner)
+    }
+
+    async fn create(&self, target: Target, object: &Value) -> Result<(), ApiError> {
+        Session::create(self, target, object, false).await.map(drop).map_err(api_error)
+    }
+
+    async fn merge(&self, target: Target, patch: &Value) -> Result<(), ApiError> {
+        Session::merge(self, target, patch, false).await.map(drop).map_err(api_error)
+    }
+}
+
+fn api_error(error: anyhow::Error) -> ApiError {
+    ApiError { code: error.downcast_ref::<Status>().map(Status::code), message: format!("{error:#}") }
 }

@@ -1,4 +1,4 @@
-//! Telling whoever started this daemon that it is ready: systemd's protocol for services of `Type=notify`.
+//! Readiness notification for systemd services of `Type=notify` (the sd_notify protocol).
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -8,17 +8,16 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
-/// Names the socket.
-const SOCKET: &str = "NOTIFY_SOCKET";
-/// The word for it.
+/// Environment variable with the address of the notification socket.
+const SOCKET_ENV_VAR: &str = "NOTIFY_SOCKET";
 pub(crate) const READY: &[u8] = b"READY=1";
 
-/// Whether this process is a service that was asked to tell.
+/// Whether a service manager expects notifications from this process.
 pub(super) fn is_awaited() -> bool {
-    std::env::var_os(SOCKET).is_some()
+    std::env::var_os(SOCKET_ENV_VAR).is_some()
 }
 
-/// Tells, if somebody asked. Nobody need be listening any more.
+/// Reports readiness if a service manager expects it. A failure is only logged.
 pub(super) fn ready() {
     notify(READY);
 }
@@ -32,14 +31,14 @@ pub(super) async fn extend_timeout() -> Infallible {
 }
 
 fn notify(message: &[u8]) {
-    let told = std::env::var_os(SOCKET).map(|name| tell(&name, message));
-    if let Some(Err(error)) = told {
-        tracing::debug!(%error, "the service manager cannot be notified");
+    let sent = std::env::var_os(SOCKET_ENV_VAR).map(|name| send(&name, message));
+    if let Some(Err(error)) = sent {
+        tracing::debug!(%error, "failed to notify the service manager");
     }
 }
 
-/// A name that begins with `@` is in no file system.
-fn tell(name: &OsStr, message: &[u8]) -> io::Result<()> {
+/// Sends `message` to the socket. A name starting with `@` is an abstract socket.
+fn send(name: &OsStr, message: &[u8]) -> io::Result<()> {
     let address = match name.as_bytes() {
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
         _ => SocketAddr::from_pathname(name)?,
@@ -52,21 +51,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_kinds_of_sockets_hear_it() {
+    fn notifies_path_and_abstract_sockets() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
         let name = format!("xebec-test-{}", std::process::id());
-        let hidden = SocketAddr::from_abstract_name(&name).unwrap();
+        let abstract_address = SocketAddr::from_abstract_name(&name).unwrap();
         let listeners = [
             (UnixDatagram::bind(&path).unwrap(), path.into_os_string()),
-            (UnixDatagram::bind_addr(&hidden).unwrap(), format!("@{name}").into()),
+            (UnixDatagram::bind_addr(&abstract_address).unwrap(), format!("@{name}").into()),
         ];
         for (listener, name) in listeners {
-            tell(&name, READY).unwrap();
-            let mut heard = [0; 16];
-            let length = listener.recv(&mut heard).unwrap();
-            assert_eq!(&heard[..length], READY);
+            send(&name, READY).unwrap();
+            let mut buffer = [0; 16];
+            let length = listener.recv(&mut buffer).unwrap();
+            assert_eq!(&buffer[..length], READY);
         }
-        assert!(tell(OsStr::new("/nowhere/socket"), READY).is_err());
+        assert!(send(OsStr::new("/nowhere/socket"), READY).is_err());
     }
 }

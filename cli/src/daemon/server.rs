@@ -1,4 +1,4 @@
-//! `xebec server`: one master.
+//! Implements `xebec server`: converts the settings to a `ServerConfig` and runs a master.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -6,44 +6,46 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use xebec_api::family::Cidrs;
-use xebec_api::network_settings::Encryption;
-use xebec_control_plane::audit::{AuditConfig, AuditDestination};
-use xebec_control_plane::authn::service_account::Issuers;
+use xebec_apiserver::audit::{AuditConfig, AuditDestination};
+use xebec_apiserver::authn::service_account::Issuers;
 use xebec_control_plane::server::{Join, Master, ServerConfig, Timing};
+use xebec_model::networking::family::Cidrs;
+use xebec_model::settings::network_settings::Encryption;
 use xebec_proto::session::HeartbeatInterval;
 
-use super::admin::AdminCopy;
 use super::signals::Signals;
-use super::{host, log, notify, snapshots};
+use super::{log, notify, snapshots};
 use crate::args::{ServerArguments, Span};
-use crate::install::{self, Root};
+use crate::install::{self, InstallRoot};
+use crate::kubeconfig::admin_copy::AdminKubeconfigCopy;
 use crate::print;
+use crate::settings::host;
 use crate::settings::{self, SettingsError};
 
-/// Where a master keeps its data unless it is told otherwise.
-pub(crate) const DATA_DIR: &str = "/var/lib/xebec/server";
+/// Default data directory of a master.
+const DATA_DIR: &str = install::Role::Server.data_dir();
 
-/// For a start to complete after a signal, so that the master can shut down in order.
+/// Time allowed for startup to finish after a signal, so that the master can shut down gracefully.
 const START_GRACE: Duration = Duration::from_secs(20);
 
-/// Runs until asked to end.
+/// Runs the master until a termination signal arrives.
 pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
     log::start()?;
     let signals = Signals::catch()?;
-    let file = arguments.config.as_deref().map(|named| install::file_of_unit(&Root::new(None), named));
+    let file = arguments.config.as_deref().map(|named| install::file_of_unit(&InstallRoot::new(None), named));
     let settings = settings::resolve(&arguments, file.as_deref())?;
     let (to, mode) = (settings.write_kubeconfig.clone(), settings.write_kubeconfig_mode);
     let config = config(settings)?;
     log::announce_build();
-    let mut copy = to.map(|to| AdminCopy::new(&config.data_dir, to).with_mode(mode));
-    let mut asked_to_end = pin!(signals.wait());
+    let mut copy = to.map(|to| AdminKubeconfigCopy::new(&config.data_dir, to).with_mode(mode));
+    let mut shutdown_signal = pin!(signals.wait());
     loop {
         let mut starting = Master::start(config.clone());
         let master = tokio::select! {
             started = &mut starting => started.context("start the master")?,
-            // A start may wait for other masters for minutes. The next one continues it, as after a crash.
-            () = &mut asked_to_end => {
+            // Startup may wait minutes for other masters. If it is abandoned, the next start resumes it, as after a
+            // crash.
+            () = &mut shutdown_signal => {
                 if let Ok(started) = tokio::time::timeout(START_GRACE, &mut starting).await {
                     started.context("start the master")?.shutdown().await;
                 }
@@ -53,28 +55,29 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
         if let Some(copy) = &mut copy {
             copy.renew()?;
         }
-        greet(&master);
+        print_startup_info(&master);
         notify::ready();
         tokio::select! {
-            () = &mut asked_to_end => {
+            () = &mut shutdown_signal => {
                 master.shutdown().await;
                 return Ok(());
             }
-            // Removed: an error. Left behind by its cluster, or recovered: it starts again, in the new one.
+            // A removed master exits with an error. A master that was left behind by its cluster, or recovered,
+            // restarts in the new cluster.
             loss = master.membership_lost() => master.step_down(loss).await?,
-            never = follow(copy.as_mut()) => match never {},
+            never = keep_copy_updated(copy.as_mut()) => match never {},
         }
     }
 }
 
-/// Refuses settings with which no master could start.
+/// Validates the settings without starting a master.
 pub(crate) fn check(settings: ServerArguments) -> Result<()> {
     config(settings).map(drop)
 }
 
-/// The configuration that `settings` mean; what they leave open has its default here or in `ServerConfig`.
+/// Builds the master's configuration. Unset settings get their default here or from `ServerConfig`.
 pub(crate) fn config(settings: ServerArguments) -> Result<ServerConfig> {
-    super::admin::check_mode(&settings)?;
+    check_kubeconfig_mode(&settings)?;
     let defaults = ServerConfig::default();
     let listen = |flag, value: Option<&str>, default| {
         value.map_or(Ok(default), |text| settings::parse(flag, text, "ADDRESS:PORT, for example 0.0.0.0:6443"))
@@ -107,25 +110,36 @@ pub(crate) fn config(settings: ServerArguments) -> Result<ServerConfig> {
     })
 }
 
-fn encryption(given: Option<&str>) -> Result<Option<Encryption>, SettingsError> {
-    given.map(|text| settings::parse("network-encryption", text, "`wireguard` or `none`")).transpose()
+/// Rejects `--write-kubeconfig-mode` without `--write-kubeconfig`.
+fn check_kubeconfig_mode(settings: &ServerArguments) -> Result<(), SettingsError> {
+    if settings.write_kubeconfig_mode.is_some() && settings.write_kubeconfig.is_none() {
+        return Err(SettingsError::Missing {
+            flag: "write-kubeconfig",
+            reason: "--write-kubeconfig-mode applies to that file",
+        });
+    }
+    Ok(())
 }
 
-/// As in kube-apiserver, an issuer may be any name; one with a colon must be a URL.
+fn encryption(configured: Option<&str>) -> Result<Option<Encryption>, SettingsError> {
+    configured.map(|text| settings::parse("network-encryption", text, "`wireguard` or `none`")).transpose()
+}
+
+/// As in kube-apiserver, an issuer may be any string, but one that contains a colon must be a URL.
 fn issuers(settings: &ServerArguments) -> Result<Issuers, SettingsError> {
     let (names, jwks_uri) = (settings.service_account_issuer.clone(), settings.service_account_jwks_uri.clone());
-    let wrong = |flag, value: &str, expected| SettingsError::Value { flag, value: value.to_owned(), expected };
+    let invalid = |flag, value: &str, expected| SettingsError::Value { flag, value: value.to_owned(), expected };
     let url = |text: &str| text.parse::<http::Uri>().ok().filter(|url| url.scheme().is_some() && !text.contains('#'));
     let is_name = |name: &str| !name.is_empty() && !name.contains(|c: char| c == ':' || c.is_whitespace());
     if let Some(name) = names.iter().find(|name| !is_name(name) && url(name).is_none_or(|url| url.query().is_some())) {
-        return Err(wrong(
+        return Err(invalid(
             "service-account-issuer",
             name,
             "a URL without query or fragment, such as https://oidc.example",
         ));
     }
     if let Some(uri) = jwks_uri.as_deref().filter(|uri| url(uri).is_none_or(|url| url.scheme_str() != Some("https"))) {
-        return Err(wrong(
+        return Err(invalid(
             "service-account-jwks-uri",
             uri,
             "an https URL, such as https://oidc.example/openid/v1/jwks",
@@ -134,29 +148,29 @@ fn issuers(settings: &ServerArguments) -> Result<Issuers, SettingsError> {
     Ok(Issuers { names, jwks_uri })
 }
 
-/// The two times of the masters among themselves, which must go together.
+/// Validates the Raft heartbeat interval against the election timeout.
 fn timing(settings: &ServerArguments) -> Result<Timing> {
     let [heartbeat, election] =
         [settings.heartbeat_interval, settings.election_timeout].map(|time| time.map(|time| time.0));
     Timing::new(heartbeat, election).context("--heartbeat-interval and --election-timeout")
 }
 
-/// How often nodes are heard, and how long they may be silent.
+/// Returns the node heartbeat interval and the node monitor grace period.
 fn node_timing(settings: &ServerArguments) -> Result<(HeartbeatInterval, Duration), SettingsError> {
-    let wrong = |flag, value: Span, expected| SettingsError::Value { flag, value: value.to_string(), expected };
+    let invalid = |flag, value: Span, expected| SettingsError::Value { flag, value: value.to_string(), expected };
     let checked =
-        |span: Span| HeartbeatInterval::new(span.0).ok_or_else(|| wrong("node-heartbeat-interval", span, "1s to 4s"));
-    let given = settings.node_heartbeat_interval.map(checked).transpose()?;
-    let interval = given.unwrap_or_default();
+        |span: Span| HeartbeatInterval::new(span.0).ok_or_else(|| invalid("node-heartbeat-interval", span, "1s to 4s"));
+    let configured = settings.node_heartbeat_interval.map(checked).transpose()?;
+    let interval = configured.unwrap_or_default();
     match settings.node_monitor_grace {
-        Some(grace) if given.is_some() && grace.0 < interval.get() * 3 => {
-            Err(wrong("node-monitor-grace", grace, "at least three times --node-heartbeat-interval"))
+        Some(grace) if configured.is_some() && grace.0 < interval.get() * 3 => {
+            Err(invalid("node-monitor-grace", grace, "at least three times --node-heartbeat-interval"))
         }
         grace => Ok((interval, grace.map_or(interval.get() * 4, |grace| grace.0))),
     }
 }
 
-/// What is recorded, and where.
+/// Builds the audit log configuration.
 fn audit(settings: &ServerArguments) -> AuditConfig {
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
     let defaults = AuditConfig::default();
@@ -172,13 +186,13 @@ fn audit(settings: &ServerArguments) -> AuditConfig {
     }
 }
 
-/// Where others reach a master of a cluster with these ranges.
-pub(crate) fn advertise(given: Option<String>, cluster: &Cidrs) -> Result<String> {
-    let default = || host::default_address(cluster.first_family()).context("--advertise-address is needed");
-    given.map_or_else(|| Ok(default()?.to_string()), Ok)
+/// Returns the advertise address: the given one, or the default address in the cluster's primary IP family.
+pub(crate) fn advertise(configured: Option<String>, cluster: &Cidrs) -> Result<String> {
+    let default = || host::default_address(cluster.primary_family()).context("--advertise-address is needed");
+    configured.map_or_else(|| Ok(default()?.to_string()), Ok)
 }
 
-/// Both or neither of `--server` and a token.
+/// `--server` and a token must be given together or not at all.
 fn join(settings: &ServerArguments) -> Result<Option<Join>, SettingsError> {
     let token = settings::token(settings.token.as_deref(), settings.token_file.as_deref())?;
     match (&settings.server, token) {
@@ -189,16 +203,17 @@ fn join(settings: &ServerArguments) -> Result<Option<Join>, SettingsError> {
         })),
         (Some(_), None) => Err(SettingsError::Missing {
             flag: "token",
-            why: "joining takes an invitation; `xebec token create --role server` on a master prints one",
+            reason: "joining requires a token; create one with `xebec token create --role server` on a master",
         }),
-        (None, Some(_)) => {
-            Err(SettingsError::Missing { flag: "server", why: "the token does not say where the cluster is" })
-        }
+        (None, Some(_)) => Err(SettingsError::Missing {
+            flag: "server",
+            reason: "the token does not contain the address of the cluster",
+        }),
     }
 }
 
-/// For values that may contain a password.
-pub(super) fn without_secret(error: SettingsError) -> SettingsError {
+/// Redacts the value in an error, for values that may contain a password.
+pub(super) fn redact_value(error: SettingsError) -> SettingsError {
     match error {
         SettingsError::Value { flag, expected, .. } => {
             SettingsError::Value { flag, value: "(not shown)".to_owned(), expected }
@@ -207,16 +222,16 @@ pub(super) fn without_secret(error: SettingsError) -> SettingsError {
     }
 }
 
-async fn follow(copy: Option<&mut AdminCopy>) -> Infallible {
+async fn keep_copy_updated(copy: Option<&mut AdminKubeconfigCopy>) -> Infallible {
     match copy {
         Some(copy) => copy.follow().await,
         None => std::future::pending().await,
     }
 }
 
-/// What the first master's log opens with: how the others come. The tokens in it end after a day. The log of a service is kept, and
-/// read by others; there `xebec install` tells it.
-fn greet(master: &Master) {
+/// Prints the kubeconfig path and, on the first master, the join commands, whose tokens expire after a day. A service's
+/// log is persistent and readable by others, so there `xebec install` prints the commands instead.
+fn print_startup_info(master: &Master) {
     print::note(&format!("The administrator's kubeconfig is {}", master.admin_kubeconfig().display()));
     if let Some(commands) = master.join_commands().filter(|_| !notify::is_awaited()) {
         let (server, agent) = (&commands.server, &commands.agent);
@@ -239,49 +254,50 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_said_has_its_default() {
-        let config = config(settings()).expect("complete");
+    fn unset_settings_get_defaults() {
+        let config = config(settings()).unwrap();
         assert_eq!((config.name.as_str(), config.listen.port(), config.cluster_init), ("m1", 6443, false));
         assert_eq!(config.data_dir, Path::new(DATA_DIR));
     }
 
     #[test]
-    fn a_wrong_value_names_its_flag() {
-        let wrong = ServerArguments { listen: Some("here".to_owned()), ..settings() };
-        let error = config(wrong).expect_err("refused").to_string();
+    fn invalid_value_error_names_its_flag() {
+        let invalid = ServerArguments { listen: Some("here".to_owned()), ..settings() };
+        let error = config(invalid).unwrap_err().to_string();
         assert_eq!(error, "--listen: \"here\" is not ADDRESS:PORT, for example 0.0.0.0:6443");
     }
 
     #[test]
-    fn only_encryption_that_there_is_is_taken() {
-        let with = |name: &str| config(ServerArguments { network_encryption: Some(name.to_owned()), ..settings() });
-        assert_eq!(with("wireguard").expect("complete").network_encryption, Some(Encryption::Wireguard));
-        let error = with("ipsec").expect_err("refused").to_string();
+    fn unknown_network_encryption_is_rejected() {
+        let config_with =
+            |name: &str| config(ServerArguments { network_encryption: Some(name.to_owned()), ..settings() });
+        assert_eq!(config_with("wireguard").unwrap().network_encryption, Some(Encryption::Wireguard));
+        let error = config_with("ipsec").unwrap_err().to_string();
         assert_eq!(error, "--network-encryption: \"ipsec\" is not `wireguard` or `none`");
     }
 
     #[test]
-    fn the_masters_times_must_go_together() {
+    fn election_timeout_must_be_five_heartbeats() {
         let close = ServerArguments {
-            heartbeat_interval: Some("300".parse().expect("etcd's way")),
-            election_timeout: Some("1s".parse().expect("a span")),
+            heartbeat_interval: Some("300".parse().expect("milliseconds, as in etcd")),
+            election_timeout: Some("1s".parse().expect("a valid duration")),
             ..settings()
         };
-        let error = format!("{:#}", config(close).expect_err("refused"));
+        let error = format!("{:#}", config(close).unwrap_err());
         let expected = "--heartbeat-interval and --election-timeout: \
                         the election timeout (1000 ms) must be at least five times the heartbeat interval (300 ms)";
         assert_eq!(error, expected);
     }
 
     #[test]
-    fn nodes_may_be_silent_for_some_of_their_heartbeats() {
+    fn node_monitor_grace_depends_on_heartbeat_interval() {
         let times = |interval: Option<&str>, grace: Option<&str>| {
             let [node_heartbeat_interval, node_monitor_grace] = [interval, grace].map(|text| text?.parse().ok());
-            let given = config(ServerArguments { node_heartbeat_interval, node_monitor_grace, ..settings() });
+            let configured = config(ServerArguments { node_heartbeat_interval, node_monitor_grace, ..settings() });
             let seconds = |config: ServerConfig| {
                 (config.node_heartbeat_interval.get().as_secs(), config.node_monitor_grace.as_secs())
             };
-            given.map(seconds).map_err(|error| error.to_string())
+            configured.map(seconds).map_err(|error| error.to_string())
         };
         assert_eq!(times(None, None), Ok((1, ServerConfig::default().node_monitor_grace.as_secs())));
         assert_eq!(times(None, Some("2s")), Ok((1, 2)));
@@ -293,26 +309,26 @@ mod tests {
     }
 
     #[test]
-    fn half_an_invitation_is_refused_and_a_broken_token_is_not_shown() {
-        let half = ServerArguments { server: Some("https://m1:6443".to_owned()), ..settings() };
-        assert!(config(half.clone()).expect_err("refused").to_string().starts_with("--token is needed"));
-        let broken = ServerArguments { token: Some("XB1secret".to_owned()), ..half };
-        let error = config(broken).expect_err("refused").to_string();
+    fn server_requires_a_token_and_invalid_token_is_redacted() {
+        let without_token = ServerArguments { server: Some("https://m1:6443".to_owned()), ..settings() };
+        assert!(config(without_token.clone()).unwrap_err().to_string().starts_with("--token is needed"));
+        let broken = ServerArguments { token: Some("XB1secret".to_owned()), ..without_token };
+        let error = config(broken).unwrap_err().to_string();
         assert!(error.starts_with("--token") && !error.contains("XB1secret"), "{error}");
     }
 
     #[test]
-    fn a_k3s_token_and_a_truncated_token_each_have_their_own_message() {
-        let refusal = |token: String| {
+    fn k3s_token_and_a_truncated_token_each_have_their_own_message() {
+        let error_for = |token: String| {
             let joins =
                 ServerArguments { server: Some("https://m1:6443".to_owned()), token: Some(token), ..settings() };
-            config(joins).expect_err("refused").to_string()
+            config(joins).unwrap_err().to_string()
         };
         let hash = "ab".repeat(32);
-        let k3s = refusal(format!("K10{hash}::server:hunter2"));
+        let k3s = error_for(format!("K10{hash}::server:hunter2"));
         assert!(k3s.starts_with("--token: this is a k3s token") && !k3s.contains("hunter2"), "{k3s}");
-        let short = refusal(format!("XB1{hash}::0123456789.c0ffee"));
-        assert!(short.starts_with("--token: the join token is cut short") && !short.contains("c0ffee"), "{short}");
+        let short = error_for(format!("XB1{hash}::0123456789.c0ffee"));
+        assert!(short.starts_with("--token: the join token is truncated") && !short.contains("c0ffee"), "{short}");
     }
 
     #[test]
@@ -323,7 +339,7 @@ mod tests {
             let read = config(ServerArguments { service_account_issuer, service_account_jwks_uri, ..settings() });
             read.map(|config| config.service_account_issuers).map_err(|error| error.to_string())
         };
-        let good = read(&["https://oidc.example/c1", "former"], Some("https://oidc.example/keys")).expect("valid");
+        let good = read(&["https://oidc.example/c1", "former"], Some("https://oidc.example/keys")).unwrap();
         assert_eq!(good.current(), "https://oidc.example/c1");
         assert_eq!(good.jwks_uri.as_deref(), Some("https://oidc.example/keys"));
         for name in ["", "a b", "oidc.example:443", "https://oidc.example?a", "https://oidc.example#a"] {

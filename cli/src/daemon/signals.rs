@@ -1,28 +1,28 @@
-//! When to end.
+//! Handles the termination signals of the daemons.
 
 use anyhow::{Context, Result};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The signals that ask for an orderly end, caught from now on.
-pub(super) struct Signals {
+/// Listeners for SIGTERM and SIGINT, which request a graceful shutdown.
+pub(crate) struct Signals {
     terminate: tokio::signal::unix::Signal,
     interrupt: tokio::signal::unix::Signal,
 }
 
 impl Signals {
-    /// Catches them: a signal that comes while the daemon still starts is not lost.
-    pub(super) fn catch() -> Result<Signals> {
-        let catch = |kind| signal(kind).context("catch signals");
+    /// Installs the handlers now, so that a signal during startup is not lost.
+    pub(crate) fn catch() -> Result<Signals> {
+        let catch = |kind| signal(kind).context("install signal handlers");
         Ok(Signals { terminate: catch(SignalKind::terminate())?, interrupt: catch(SignalKind::interrupt())? })
     }
 
-    /// Returns when one has come. A second one, during an end that takes too long, ends the process at once.
-    pub(super) async fn wait(mut self) {
+    /// Waits for a signal. A second signal during a slow shutdown exits the process immediately.
+    pub(crate) async fn wait(mut self) {
         self.next().await;
-        tracing::info!("asked to end");
+        tracing::info!("received termination signal; shutting down");
         tokio::spawn(async move {
             self.next().await;
-            tracing::warn!("asked again: ending at once");
+            tracing::warn!("received a second signal; exiting immediately");
             std::process::exit(1);
         });
     }

@@ -1,72 +1,79 @@
-//! Which file holds the settings of a daemon that is a service.
+//! Locates the config file of an installed service.
 //!
-//! Each role has its own, so that one machine can be master and worker. Where there is one from before that, [`SHARED`], it stays good.
+//! Each role has its own file, so that one machine can be both master and worker. The single file of older
+//! installations, [`LEGACY_CONFIG`], is still supported.
 
 use std::path::{Path, PathBuf};
 
-use super::root::Root;
-use super::service::{Init, Role};
+use super::root::InstallRoot;
+use super::service::{InitSystem, Role};
 
-/// The settings of a machine that had one role, whichever it was.
-pub(super) const SHARED: &str = "/etc/xebec/config.yaml";
-/// The token that such a machine joined with.
-pub(crate) const SHARED_TOKEN: &str = "/etc/xebec/token";
+/// Config file of older installations, which had only one role.
+pub(crate) const LEGACY_CONFIG: &str = "/etc/xebec/config.yaml";
+/// Join token file of older installations.
+pub(crate) const LEGACY_TOKEN: &str = "/etc/xebec/token";
 
-/// The file of this role, be it still to be written.
-pub(crate) fn settings_file(root: &Root, role: Role) -> &'static str {
+/// Returns the config file of this role, which may not exist yet.
+pub(crate) fn settings_file(root: &InstallRoot, role: Role) -> &'static str {
     let has_own = |role: Role| root.has(role.config());
-    let is_of_the_other = || !has_own(role.other()) && is_installed(root, role.other());
-    if has_own(role) || !root.has(SHARED) || is_of_the_other() { role.config() } else { SHARED }
+    let belongs_to_other_role = || !has_own(role.other()) && is_installed(root, role.other());
+    if has_own(role) || !root.has(LEGACY_CONFIG) || belongs_to_other_role() { role.config() } else { LEGACY_CONFIG }
 }
 
-/// What a service reads whose unit names this file: units that a package renews name those of today.
-pub(crate) fn file_of_unit(root: &Root, named: &Path) -> PathBuf {
+/// Returns the file that a service reads when its unit names `named`. Upgraded package units name the per-role files,
+/// which an older installation lacks.
+pub(crate) fn file_of_unit(root: &InstallRoot, named: &Path) -> PathBuf {
     let role = Role::ALL.into_iter().find(|role| named == Path::new(role.config()));
-    let is_older = role.is_some_and(|role| !root.has(role.config())) && root.has(SHARED);
-    if is_older { root.at(SHARED) } else { named.to_owned() }
+    let is_legacy = role.is_some_and(|role| !root.has(role.config())) && root.has(LEGACY_CONFIG);
+    if is_legacy { root.at(LEGACY_CONFIG) } else { named.to_owned() }
 }
 
-/// Whether the machine has the service of this role.
-pub(crate) fn is_installed(root: &Root, role: Role) -> bool {
-    let has = |init: Init| root.has(&init.link(role)) || root.has(&init.service(role, super::PROGRAM).path);
-    Init::of(root).is_some_and(has)
+/// Whether the service of this role is installed.
+pub(crate) fn is_installed(root: &InstallRoot, role: Role) -> bool {
+    let has =
+        |init: InitSystem| root.has(&init.link(role)) || root.has(&init.service(role, super::INSTALLED_BINARY).path);
+    InitSystem::detect(root).is_some_and(has)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A machine with systemd and these files, and where the settings of a master and of a worker are there.
+    /// Asserts the config files of master and worker on a systemd machine with these files.
     fn check(files: &[&str], expect: [&str; 2]) {
         let machine = tempfile::tempdir().expect("a temporary directory");
-        let root = Root::new(Some(machine.path()));
-        let all = files.iter().chain(&["/usr/lib/systemd/systemd"]);
-        all.for_each(|path| root.write(path, "", 0o600).expect("there is room"));
+        let root = InstallRoot::new(Some(machine.path()));
+        let all_files = files.iter().chain(&["/usr/lib/systemd/systemd"]);
+        all_files.for_each(|path| root.write(path, "", 0o600).expect("the file is written"));
         assert_eq!(Role::ALL.map(|role| settings_file(&root, role)), expect, "{files:?}");
     }
 
     #[test]
     fn each_role_has_a_file_and_older_installations_keep_theirs() {
         let (server, agent) = ("/etc/xebec/server.yaml", "/etc/xebec/agent.yaml");
-        let [master, worker] = Role::ALL.map(|role| Init::Systemd.link(role));
+        let [master, worker] = Role::ALL.map(|role| InitSystem::Systemd.link(role));
         check(&[], [server, agent]);
         check(&[server, agent, &master, &worker], [server, agent]);
-        check(&[SHARED, &master], [SHARED, agent]);
-        check(&[SHARED, &worker], [server, SHARED]);
-        check(&[SHARED, agent, &master, &worker], [SHARED, agent]);
-        check(&[SHARED, server, &master], [server, SHARED]);
+        check(&[LEGACY_CONFIG, &master], [LEGACY_CONFIG, agent]);
+        check(&[LEGACY_CONFIG, &worker], [server, LEGACY_CONFIG]);
+        check(&[LEGACY_CONFIG, agent, &master, &worker], [LEGACY_CONFIG, agent]);
+        check(&[LEGACY_CONFIG, server, &master], [server, LEGACY_CONFIG]);
     }
 
     #[test]
-    fn a_renewed_unit_finds_older_settings() {
+    fn upgraded_unit_falls_back_to_legacy_config() {
         let machine = tempfile::tempdir().expect("a temporary directory");
-        let root = Root::new(Some(machine.path()));
+        let root = InstallRoot::new(Some(machine.path()));
         let found = |named: &str| file_of_unit(&root, Path::new(named));
-        assert_eq!(found("/etc/xebec/server.yaml"), Path::new("/etc/xebec/server.yaml"), "its error names that");
-        root.write(SHARED, "", 0o600).expect("there is room");
-        assert_eq!(found("/etc/xebec/server.yaml"), root.at(SHARED));
+        assert_eq!(
+            found("/etc/xebec/server.yaml"),
+            Path::new("/etc/xebec/server.yaml"),
+            "the error should name the missing file"
+        );
+        root.write(LEGACY_CONFIG, "", 0o600).expect("the file is written");
+        assert_eq!(found("/etc/xebec/server.yaml"), root.at(LEGACY_CONFIG));
         assert_eq!(found("/srv/server.yaml"), Path::new("/srv/server.yaml"));
-        root.write("/etc/xebec/server.yaml", "", 0o600).expect("there is room");
+        root.write("/etc/xebec/server.yaml", "", 0o600).expect("the file is written");
         assert_eq!(found("/etc/xebec/server.yaml"), Path::new("/etc/xebec/server.yaml"));
     }
 }

@@ -1,4 +1,4 @@
-//! Where an installation's files lie.
+//! Installation paths, and atomic file operations below a root directory.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -7,42 +7,42 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// Settings, tokens, and what people put beside them.
-pub(crate) const FOLDER: &str = "/etc/xebec";
-/// The program, as `xebec install` copies it.
-pub(crate) const PROGRAM: &str = "/usr/local/bin/xebec";
-/// The program, where a package brings it and renews it.
-pub(crate) const PACKAGED: &str = "/usr/bin/xebec";
+/// Holds settings, tokens and the user's own configuration files.
+pub(crate) const CONFIG_DIR: &str = "/etc/xebec";
+/// Where `xebec install` copies the binary.
+pub(crate) const INSTALLED_BINARY: &str = "/usr/local/bin/xebec";
+/// Where a package installs and upgrades the binary.
+pub(crate) const PACKAGED_BINARY: &str = "/usr/bin/xebec";
 
-/// The root of this machine's files, or of another's.
+/// The root directory of this machine, or of another machine's file system.
 #[derive(Clone, Debug)]
-pub(crate) struct Root(PathBuf);
+pub(crate) struct InstallRoot(PathBuf);
 
-impl Root {
-    /// This machine's if none is given.
-    pub(crate) fn new(given: Option<&Path>) -> Root {
-        Root(given.unwrap_or(Path::new("/")).to_owned())
+impl InstallRoot {
+    /// Defaults to `/`.
+    pub(crate) fn new(root_flag: Option<&Path>) -> InstallRoot {
+        InstallRoot(root_flag.unwrap_or(Path::new("/")).to_owned())
     }
 
-    /// Where the file is that lies at `path` on the machine itself.
+    /// Resolves an absolute path of the target machine below this root.
     pub(crate) fn at(&self, path: &str) -> PathBuf {
         self.0.join(path.trim_start_matches('/'))
     }
 
-    /// Whether something is there, be it a link that leads nowhere.
+    /// Whether `path` exists, even as a dangling symlink.
     pub(crate) fn has(&self, path: &str) -> bool {
         self.at(path).symlink_metadata().is_ok()
     }
 
-    /// Where root's kubectl and helm look for a kubeconfig; nowhere, if root has no home.
-    pub(crate) fn clients(&self) -> Option<String> {
+    /// Returns root's default kubeconfig path, or `None` if root has no home directory.
+    pub(crate) fn default_kubeconfig(&self) -> Option<String> {
         let users = fs::read_to_string(self.at("/etc/passwd")).ok()?;
         let users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
         let home = users.filter(|user| user.get(2) == Some(&"0")).find_map(|user| user.get(5).copied())?;
         self.at(home).is_dir().then(|| format!("{}/.kube/config", home.trim_end_matches('/')))
     }
 
-    /// Replaces a file as a whole: a program that runs goes on, and nobody reads half of a file.
+    /// Replaces a file atomically: a running binary is unaffected, and readers never see a partial file.
     pub(crate) fn write(&self, path: &str, text: &str, mode: u32) -> Result<()> {
         self.replace(path, |new| {
             let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(new)?;
@@ -51,7 +51,7 @@ impl Root {
         })
     }
 
-    /// The same with the content of another file.
+    /// Like `write`, with the content of another file.
     pub(crate) fn copy(&self, from: &Path, path: &str, mode: u32) -> Result<()> {
         self.replace(path, |new| {
             fs::copy(from, new)?;
@@ -60,7 +60,7 @@ impl Root {
         })
     }
 
-    /// The same with a link; `to` is how the machine itself names what it leads to.
+    /// Like `write`, for a symlink. `to` is a path as seen on the target machine.
     pub(crate) fn link(&self, path: &str, to: &str) -> Result<()> {
         self.replace(path, |new| symlink(to, new))
     }
@@ -69,7 +69,7 @@ impl Root {
         let path = self.at(path);
         let new = path.with_added_extension("new");
         let replaced = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| {
-            // What an installation left that was interrupted.
+            // Left over from an interrupted installation.
             if new.symlink_metadata().is_ok() {
                 fs::remove_file(&new)?;
             }
@@ -77,13 +77,13 @@ impl Root {
             fs::rename(&new, &path)
         });
         if replaced.is_err() {
-            fs::remove_file(&new).unwrap_or_default(); // Half of it, be it of a secret.
+            fs::remove_file(&new).unwrap_or_default(); // The partial file may contain a secret.
         }
         replaced.with_context(|| format!("write {}", path.display()))
     }
 }
 
-/// Removes a file, be it gone already.
+/// Removes a file; a missing file is not an error.
 pub(crate) fn remove(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -100,42 +100,42 @@ mod tests {
     const TOKEN: &str = "/etc/xebec/agent.token";
 
     #[test]
-    fn files_are_replaced_with_the_mode_that_is_asked_for() {
+    fn files_are_replaced_with_the_requested_mode() {
         let directory = tempfile::tempdir().unwrap();
-        let root = Root::new(Some(directory.path()));
+        let root = InstallRoot::new(Some(directory.path()));
         let mode = |path: &str| root.at(path).metadata().unwrap().permissions().mode() & 0o777;
         fs::write(directory.path().join("other"), "x").unwrap();
         for text in ["one", "two"] {
             root.write(TOKEN, text, 0o600).unwrap();
             root.link("/run/token", TOKEN).unwrap();
-            root.copy(&root.at(TOKEN), PROGRAM, 0o755).unwrap();
-            assert_eq!(fs::read_to_string(root.at(PROGRAM)).unwrap(), text);
+            root.copy(&root.at(TOKEN), INSTALLED_BINARY, 0o755).unwrap();
+            assert_eq!(fs::read_to_string(root.at(INSTALLED_BINARY)).unwrap(), text);
         }
-        assert_eq!((mode(TOKEN), mode(PROGRAM)), (0o600, 0o755));
+        assert_eq!((mode(TOKEN), mode(INSTALLED_BINARY)), (0o600, 0o755));
         assert_eq!(fs::read_link(root.at("/run/token")).unwrap(), Path::new(TOKEN));
-        assert_eq!(fs::read_dir(root.at("/etc/xebec")).unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(fs::read_dir(root.at("/etc/xebec")).unwrap().count(), 1, "no temporary file is left");
     }
 
     #[test]
-    fn roots_clients_look_in_its_home() {
+    fn default_kubeconfig_is_in_the_home_of_root() {
         let directory = tempfile::tempdir().unwrap();
-        let root = Root::new(Some(directory.path()));
-        assert_eq!(root.clients(), None, "nobody is known");
+        let root = InstallRoot::new(Some(directory.path()));
+        assert_eq!(root.default_kubeconfig(), None, "there is no /etc/passwd");
         let users = "daemon:x:1:1:daemon:/usr/sbin:/bin/sh\nroot:x:0:0:root:/var/roothome:/bin/sh\n";
         root.write("/etc/passwd", users, 0o644).unwrap();
-        assert_eq!(root.clients(), None, "it is not there");
+        assert_eq!(root.default_kubeconfig(), None, "the home directory does not exist");
         fs::create_dir_all(root.at("/var/roothome")).unwrap();
-        assert_eq!(root.clients().as_deref(), Some("/var/roothome/.kube/config"));
+        assert_eq!(root.default_kubeconfig().as_deref(), Some("/var/roothome/.kube/config"));
     }
 
     #[test]
-    fn a_full_disk_leaves_what_was_there() {
+    fn full_disk_leaves_the_old_file_intact() {
         let directory = tempfile::tempdir().unwrap();
-        let root = Root::new(Some(directory.path()));
+        let root = InstallRoot::new(Some(directory.path()));
         root.write(TOKEN, "old", 0o600).unwrap();
-        let half = |new: &Path| fs::write(new, "ne").and(Err(ErrorKind::StorageFull.into()));
-        assert!(root.replace(TOKEN, half).is_err());
+        let partial_write = |new: &Path| fs::write(new, "ne").and(Err(ErrorKind::StorageFull.into()));
+        assert!(root.replace(TOKEN, partial_write).is_err());
         assert_eq!(fs::read_to_string(root.at(TOKEN)).unwrap(), "old");
-        assert_eq!(fs::read_dir(root.at("/etc/xebec")).unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(fs::read_dir(root.at("/etc/xebec")).unwrap().count(), 1, "no temporary file is left");
     }
 }

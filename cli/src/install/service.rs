@@ -1,10 +1,9 @@
-//! What makes a daemon a service: a unit of systemd or a script of OpenRC, and the link by which it starts with the machine.
+//! Service definitions: the systemd unit or OpenRC script of a daemon, and the link that starts it at boot.
 
-use super::root::{PACKAGED, PROGRAM, Root};
+use super::root::{INSTALLED_BINARY, InstallRoot, PACKAGED_BINARY};
 use crate::args::RoleName;
-use crate::daemon;
 
-/// What a machine is to its cluster.
+/// The role of a machine in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// `xebec server`
@@ -25,15 +24,15 @@ impl From<RoleName> for Role {
 impl Role {
     pub(crate) const ALL: [Role; 2] = [Role::Server, Role::Agent];
 
-    /// As it is typed.
-    pub(crate) fn word(self) -> &'static str {
+    /// Returns the subcommand of this role.
+    pub(crate) fn subcommand(self) -> &'static str {
         match self {
             Role::Server => "server",
             Role::Agent => "agent",
         }
     }
 
-    /// The service's name.
+    /// Returns the service name.
     pub(crate) fn service(self) -> &'static str {
         match self {
             Role::Server => "xebec-server",
@@ -41,7 +40,6 @@ impl Role {
         }
     }
 
-    /// A machine may be both.
     pub(crate) fn other(self) -> Role {
         match self {
             Role::Server => Role::Agent,
@@ -49,7 +47,7 @@ impl Role {
         }
     }
 
-    /// Its daemon's settings.
+    /// Returns the path of the config file.
     pub(crate) fn config(self) -> &'static str {
         match self {
             Role::Server => "/etc/xebec/server.yaml",
@@ -57,7 +55,7 @@ impl Role {
         }
     }
 
-    /// The token that it joins with.
+    /// Returns the path of the join token file.
     pub(crate) fn token(self) -> &'static str {
         match self {
             Role::Server => "/etc/xebec/server.token",
@@ -65,91 +63,93 @@ impl Role {
         }
     }
 
-    /// Where its service of OpenRC tells that it is ready. Each has its own: the other may start again meanwhile.
-    pub(crate) fn notify(self) -> &'static str {
+    /// Returns the readiness socket of the OpenRC service. Each role has its own, because the other service may restart
+    /// at the same time.
+    pub(crate) fn notify_socket(self) -> &'static str {
         match self {
             Role::Server => "/run/xebec-server.notify",
             Role::Agent => "/run/xebec-agent.notify",
         }
     }
 
-    /// Where its daemon keeps its data unless it is told otherwise.
-    pub(crate) fn data_dir(self) -> &'static str {
+    /// Returns the default data directory.
+    pub(crate) const fn data_dir(self) -> &'static str {
         match self {
-            Role::Server => daemon::server::DATA_DIR,
-            Role::Agent => daemon::agent::DATA_DIR,
+            Role::Server => "/var/lib/xebec/server",
+            Role::Agent => "/var/lib/xebec/agent",
         }
     }
 }
 
-/// Who starts services.
+/// The service manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Init {
+pub(crate) enum InitSystem {
     Systemd,
     OpenRc,
 }
 
-/// The files of one service, by their paths on the machine.
+/// The files of one service. Paths are as seen on the target machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Service {
-    /// What says how it is run.
+    /// The unit file or init script.
     pub(crate) path: String,
     pub(crate) text: String,
     pub(crate) mode: u32,
-    /// What starts it with the machine: a link to that.
+    /// The link to `path` that starts the service at boot.
     pub(crate) link: String,
 }
 
-impl Init {
-    /// What the machine has. Where both lie, systemd counts: OpenRC's tools are installed beside it, not the other way round.
-    pub(crate) fn of(root: &Root) -> Option<Init> {
+impl InitSystem {
+    /// Detects the service manager. If both are installed, systemd wins: OpenRC's tools get installed next to systemd,
+    /// but not the reverse.
+    pub(crate) fn detect(root: &InstallRoot) -> Option<InitSystem> {
         let systemd = ["/usr/lib/systemd/systemd", "/lib/systemd/systemd"].iter().any(|path| root.has(path));
         let openrc = ["/sbin/openrc-run", "/usr/sbin/openrc-run"].iter().any(|path| root.has(path));
-        if systemd { Some(Init::Systemd) } else { openrc.then_some(Init::OpenRc) }
+        if systemd { Some(InitSystem::Systemd) } else { openrc.then_some(InitSystem::OpenRc) }
     }
 
-    /// Whether it is at work, and not only there.
-    pub(crate) fn runs(self, root: &Root) -> bool {
+    /// Whether the service manager is running, not just installed.
+    pub(crate) fn is_running(self, root: &InstallRoot) -> bool {
         root.has(match self {
-            Init::Systemd => "/run/systemd/system",
-            Init::OpenRc => "/run/openrc/softlevel",
+            InitSystem::Systemd => "/run/systemd/system",
+            InitSystem::OpenRc => "/run/openrc/softlevel",
         })
     }
 
-    /// A service that runs `program`.
-    pub(crate) fn service(self, role: Role, program: &str) -> Service {
+    /// Returns the files of a service that runs `binary`.
+    pub(crate) fn service(self, role: Role, binary: &str) -> Service {
         let name = role.service();
         let text = match (self, role) {
-            (Init::Systemd, Role::Server) => include_str!("files/xebec-server.service"),
-            (Init::Systemd, Role::Agent) => include_str!("files/xebec-agent.service"),
-            (Init::OpenRc, Role::Server) => include_str!("files/xebec-server.openrc"),
-            (Init::OpenRc, Role::Agent) => include_str!("files/xebec-agent.openrc"),
+            (InitSystem::Systemd, Role::Server) => include_str!("files/xebec-server.service"),
+            (InitSystem::Systemd, Role::Agent) => include_str!("files/xebec-agent.service"),
+            (InitSystem::OpenRc, Role::Server) => include_str!("files/xebec-server.openrc"),
+            (InitSystem::OpenRc, Role::Agent) => include_str!("files/xebec-agent.openrc"),
         };
         let (path, mode) = match self {
-            Init::Systemd => (format!("/etc/systemd/system/{name}.service"), 0o644),
-            Init::OpenRc => (format!("/etc/init.d/{name}"), 0o755),
+            InitSystem::Systemd => (format!("/etc/systemd/system/{name}.service"), 0o644),
+            InitSystem::OpenRc => (format!("/etc/init.d/{name}"), 0o755),
         };
-        Service { path, text: text.replace(PROGRAM, program), mode, link: self.link(role) }
+        Service { path, text: text.replace(INSTALLED_BINARY, binary), mode, link: self.link(role) }
     }
 
-    /// Keeps the log of a service short, where no journal does: a file for logrotate, and its text.
-    pub(crate) fn rotation(self, role: Role) -> Option<(String, String)> {
+    /// Returns the path and content of a logrotate file for the service's log, unless the journal handles it.
+    pub(crate) fn logrotate_config(self, role: Role) -> Option<(String, String)> {
         let name = role.service();
         let text = || include_str!("files/logrotate").replace("SERVICE", name);
-        (self == Init::OpenRc).then(|| (format!("/etc/logrotate.d/{name}"), text()))
+        (self == InitSystem::OpenRc).then(|| (format!("/etc/logrotate.d/{name}"), text()))
     }
 
-    /// Where the link lies by which it starts with the machine.
+    /// Returns the path of the link that starts the service at boot.
     pub(crate) fn link(self, role: Role) -> String {
         match self {
-            Init::Systemd => format!("/etc/systemd/system/multi-user.target.wants/{}.service", role.service()),
-            Init::OpenRc => format!("/etc/runlevels/default/{}", role.service()),
+            InitSystem::Systemd => format!("/etc/systemd/system/multi-user.target.wants/{}.service", role.service()),
+            InitSystem::OpenRc => format!("/etc/runlevels/default/{}", role.service()),
         }
     }
 
-    /// The unit that a package brings, which runs the packaged program.
-    pub(crate) fn packaged(self, role: Role, program: &str) -> Option<String> {
-        let is_packaged = self == Init::Systemd && program == PACKAGED;
+    /// Returns the path of the package's unit, if `binary` is the packaged binary.
+    pub(crate) fn packaged(self, role: Role, binary: &str) -> Option<String> {
+        let is_packaged = self == InitSystem::Systemd && binary == PACKAGED_BINARY;
         is_packaged.then(|| format!("/usr/lib/systemd/system/{}.service", role.service()))
     }
 }
@@ -159,36 +159,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_runs_the_program_that_is_installed() {
+    fn service_runs_the_installed_binary() {
         for (init, role) in
-            [Init::Systemd, Init::OpenRc].into_iter().flat_map(|init| Role::ALL.map(|role| (init, role)))
+            [InitSystem::Systemd, InitSystem::OpenRc].into_iter().flat_map(|init| Role::ALL.map(|role| (init, role)))
         {
             let text = init.service(role, "/opt/xebec").text;
-            assert!(text.contains("/opt/xebec") && !text.contains(PROGRAM), "{text}");
-            assert!(text.contains(&format!("{} --config {}", role.word(), role.config())), "{text}");
+            assert!(text.contains("/opt/xebec") && !text.contains(INSTALLED_BINARY), "{text}");
+            assert!(text.contains(&format!("{} --config {}", role.subcommand(), role.config())), "{text}");
         }
     }
 
     #[test]
-    fn each_service_of_openrc_tells_at_its_own_place() {
+    fn each_openrc_service_has_its_own_notify_socket() {
         for role in Role::ALL {
-            let text = Init::OpenRc.service(role, PROGRAM).text;
-            let line = format!("export NOTIFY_SOCKET={}", role.notify());
-            assert!(text.lines().any(|one| one == line), "{text}");
+            let text = InitSystem::OpenRc.service(role, INSTALLED_BINARY).text;
+            let line = format!("export NOTIFY_SOCKET={}", role.notify_socket());
+            assert!(text.lines().any(|actual| actual == line), "{text}");
         }
-        assert_ne!(Role::Server.notify(), Role::Agent.notify());
+        assert_ne!(Role::Server.notify_socket(), Role::Agent.notify_socket());
     }
 
     #[test]
     fn pods_outlive_their_agent() {
-        let unit = Init::Systemd.service(Role::Agent, PROGRAM).text;
+        let unit = InitSystem::Systemd.service(Role::Agent, INSTALLED_BINARY).text;
         assert!(unit.lines().any(|line| line == "KillMode=process"));
     }
 
     #[test]
     fn units_have_their_own_identifier_and_the_agent_stops_before_what_pods_need() {
         let after = |role: Role| {
-            let unit = Init::Systemd.service(role, PROGRAM).text;
+            let unit = InitSystem::Systemd.service(role, INSTALLED_BINARY).text;
             assert!(unit.contains(&format!("\nSyslogIdentifier={}\n", role.service())), "{unit}");
             unit.lines().filter_map(|line| line.strip_prefix("After=")).collect::<Vec<_>>().join(" ")
         };

@@ -1,7 +1,7 @@
-//! The contexts of a kubeconfig, and how `xebec config` changes them.
+//! Context operations for `xebec config`.
 //!
-//! Files stay as they were read, with everything in them that only others understand. As with kubectl, a context belongs to the first
-//! file that names it, and what is new goes into the first file.
+//! Files are kept as generic YAML, so that fields which only other tools understand are preserved. As in kubectl, a
+//! context belongs to the first file that defines it, and new entries go into the first file.
 
 use std::path::{Path, PathBuf};
 
@@ -9,97 +9,87 @@ use serde_json::{Map, Value, json};
 
 use super::entries::EntryKind;
 
-/// Names the context that is used where none is named.
-pub(super) const CURRENT: &str = "current-context";
+/// The key of the default context.
+pub(super) const CURRENT_CONTEXT: &str = "current-context";
 
-/// A file, and what it says; nothing, if it is still to be made.
+/// One kubeconfig file. `config` is empty if the file does not exist yet.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Source {
-    /// Where it is.
+pub(crate) struct KubeconfigFile {
     pub(super) path: PathBuf,
-    /// All of it.
     pub(super) config: Map<String, Value>,
 }
 
-/// The files that count, the most important first; one at least.
+/// The kubeconfig files in order of precedence; never empty.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Sources(pub(super) Vec<Source>);
+pub(crate) struct KubeconfigFiles(pub(super) Vec<KubeconfigFile>);
 
-/// What cannot be done, in kubectl's words.
+/// Errors of context operations, with kubectl's messages.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ContextError {
-    /// Nobody knows what is needed.
+    /// `--minify` needs a current context.
     #[error("current-context must exist in order to minify")]
-    NoCurrent,
-    /// To change the one in use, there must be one.
+    MinifyWithoutCurrent,
+    /// The current context was to be modified, but none is set.
     #[error("no current context is set")]
-    NothingInUse,
-    /// To be used.
+    CurrentNotSet,
+    /// The context to switch to does not exist.
     #[error("no context exists with the name: {0:?}")]
     Unknown(String),
-    /// To be deleted.
+    /// The entry to delete does not exist.
     #[error("cannot delete {} {}, not in {}", .0, .1, .2.display())]
     NotDeleted(&'static str, String, PathBuf),
-    /// To be renamed.
+    /// The context to rename does not exist.
     #[error("cannot rename the context {:?}, it's not in {}", .0, .1.display())]
     NotRenamed(String, PathBuf),
-    /// Another has the name.
+    /// The new name is already in use.
     #[error("cannot rename the context {old:?}, the context {new:?} already exists in {}", path.display())]
     Taken {
-        /// Which was to be renamed.
         old: String,
-        /// The name that it was to get.
         new: String,
         /// The first file.
         path: PathBuf,
     },
-    /// No name at all.
     #[error("empty context names are not allowed")]
     Empty,
-    /// What a context names, and no file has.
+    /// A referenced entry is not in any file.
     #[error("cannot locate {kind} {name}")]
-    Missing {
-        /// `context`, `cluster` or `user`.
-        kind: &'static str,
-        /// Its name.
-        name: String,
-    },
+    Missing { kind: &'static str, name: String },
 }
 
-/// What a context says. What is absent stays as it is, and what is empty is taken out.
+/// Changes to a context. `None` leaves a field unchanged, and an empty string removes it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Fields<'a> {
+pub(crate) struct ContextFields<'a> {
     pub(crate) cluster: Option<&'a str>,
     pub(crate) user: Option<&'a str>,
     pub(crate) namespace: Option<&'a str>,
 }
 
-impl Fields<'_> {
+impl ContextFields<'_> {
     fn values(&self) -> Vec<(&'static str, Value)> {
         let value = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
-        let given = [("cluster", self.cluster), ("user", self.user), ("namespace", self.namespace)];
-        given.into_iter().filter_map(|(field, text)| Some((field, value(text?)))).collect()
+        let fields = [("cluster", self.cluster), ("user", self.user), ("namespace", self.namespace)];
+        fields.into_iter().filter_map(|(field, text)| Some((field, value(text?)))).collect()
     }
 }
 
-impl Sources {
-    /// The first file: errors name it, as it is the one that people look into.
+impl KubeconfigFiles {
+    /// Returns the path of the first file. Errors name it because users look there first.
     pub(crate) fn path(&self) -> &Path {
         self.0.first().map_or(Path::new(""), |source| &source.path)
     }
 
-    /// The first file without the others.
-    pub(crate) fn first(mut self) -> Sources {
+    /// Drops all files but the first.
+    pub(crate) fn first(mut self) -> KubeconfigFiles {
         self.0.truncate(1);
         self
     }
 
-    /// The context that is used where none is named.
+    /// Returns the name of the current context.
     pub(crate) fn current(&self) -> Option<&str> {
         self.0.iter().find_map(|source| source.current())
     }
 
-    /// Uses a context from now on.
+    /// Sets the current context.
     pub(crate) fn use_context(&mut self, name: &str) -> Result<(), ContextError> {
         if name.is_empty() {
             return Err(ContextError::Empty);
@@ -112,25 +102,25 @@ impl Sources {
     pub(super) fn set_current(&mut self, name: &str) {
         let file = self.0.iter().position(|source| source.current().is_some()).unwrap_or(0);
         if let Some(source) = self.0.get_mut(file) {
-            source.config.insert(CURRENT.to_owned(), json!(name));
+            source.config.insert(CURRENT_CONTEXT.to_owned(), json!(name));
         }
     }
 
-    /// Changes a context or makes it; the current one without a name. Returns its name, and whether it was there.
+    /// Updates or creates a context; without a name, the current one. Returns its name and whether it already existed.
     pub(crate) fn set_context(
         &mut self,
         name: Option<&str>,
-        fields: &Fields<'_>,
+        fields: &ContextFields<'_>,
     ) -> Result<(String, bool), ContextError> {
-        let name = name.or(self.current()).ok_or(ContextError::NothingInUse)?.to_owned();
+        let name = name.or(self.current()).ok_or(ContextError::CurrentNotSet)?.to_owned();
         if name.is_empty() {
             return Err(ContextError::Empty);
         }
-        let was_there = self.put(EntryKind::Context, &name, &fields.values());
-        Ok((name, was_there))
+        let existed = self.put(EntryKind::Context, &name, &fields.values());
+        Ok((name, existed))
     }
 
-    /// Gives a context another name, also where it is the current one.
+    /// Renames a context, and updates `current-context` if it refers to it.
     pub(crate) fn rename_context(&mut self, old: &str, new: &str) -> Result<(), ContextError> {
         if new.is_empty() {
             return Err(ContextError::Empty);
@@ -153,9 +143,9 @@ impl Sources {
     }
 }
 
-impl Source {
+impl KubeconfigFile {
     fn current(&self) -> Option<&str> {
-        self.config.get(CURRENT).and_then(Value::as_str).filter(|name| !name.is_empty())
+        self.config.get(CURRENT_CONTEXT).and_then(Value::as_str).filter(|name| !name.is_empty())
     }
 }
 
@@ -163,19 +153,19 @@ impl Source {
 mod tests {
     use super::*;
 
-    /// `home` in the first file, `away` in both, and something that only others understand.
-    fn sources() -> Sources {
+    /// Two files: `home` is in the first, `away` in both, and the first has a field that Xebec does not know.
+    fn sources() -> KubeconfigFiles {
         let context = |name: &str, user: &str| json!({"name": name, "context": {"cluster": "a", "user": user}});
-        let source = |path: &str, config: Value| Source {
+        let source = |path: &str, config: Value| KubeconfigFile {
             path: PathBuf::from(path),
-            config: config.as_object().cloned().expect("an object"),
+            config: config.as_object().cloned().unwrap(),
         };
         let first = json!({"contexts": [context("home", "me"), context("away", "me")], "extensions": [{"name": "x"}]});
         let second = json!({"current-context": "home", "contexts": [context("away", "you"), context("far", "you")]});
-        Sources(vec![source("one", first), source("two", second)])
+        KubeconfigFiles(vec![source("one", first), source("two", second)])
     }
 
-    fn check(change: impl Fn(&mut Sources), expected: impl Fn(&mut Sources)) {
+    fn check(change: impl Fn(&mut KubeconfigFiles), expected: impl Fn(&mut KubeconfigFiles)) {
         let (mut found, mut wanted) = (sources(), sources());
         change(&mut found);
         expected(&mut wanted);
@@ -183,25 +173,25 @@ mod tests {
     }
 
     #[test]
-    fn the_first_file_that_names_a_context_has_it() {
+    fn first_file_that_defines_a_context_wins() {
         let sources = sources();
         assert_eq!(sources.names(EntryKind::Context).into_iter().collect::<Vec<_>>(), ["away", "far", "home"]);
-        assert_eq!(sources.entry(EntryKind::Context, "away").expect("there")["user"], "me");
+        assert_eq!(sources.entry(EntryKind::Context, "away").unwrap()["user"], "me");
         assert_eq!((sources.current(), sources.entry(EntryKind::Context, "nope")), (Some("home"), None));
     }
 
     #[test]
-    fn another_context_is_used() {
+    fn use_context_sets_the_current_context() {
         check(
-            |sources| sources.use_context("far").expect("it is there"),
-            |wanted| drop(wanted.0[1].config.insert(CURRENT.to_owned(), json!("far"))),
+            |sources| sources.use_context("far").expect("the context exists"),
+            |wanted| drop(wanted.0[1].config.insert(CURRENT_CONTEXT.to_owned(), json!("far"))),
         );
         assert_eq!(sources().use_context("nope"), Err(ContextError::Unknown("nope".to_owned())));
     }
 
     #[test]
-    fn only_what_is_said_of_a_context_changes() {
-        let namespace = |namespace| Fields { namespace: Some(namespace), ..Fields::default() };
+    fn set_context_changes_only_the_given_fields() {
+        let namespace = |namespace| ContextFields { namespace: Some(namespace), ..ContextFields::default() };
         check(
             |sources| {
                 let done = sources.set_context(None, &namespace("shop"));
@@ -210,40 +200,40 @@ mod tests {
             |wanted| wanted.0[0].config["contexts"][0]["context"]["namespace"] = json!("shop"),
         );
         let mut cleared = sources();
-        cleared.set_context(Some("far"), &namespace("shop")).expect("it is there");
-        cleared.set_context(Some("far"), &namespace("")).expect("it is there");
+        cleared.set_context(Some("far"), &namespace("shop")).expect("the context exists");
+        cleared.set_context(Some("far"), &namespace("")).expect("the context exists");
         assert_eq!(cleared, sources());
     }
 
     #[test]
-    fn a_context_is_made_in_the_first_file() {
-        let mut empty = Sources(vec![Source::default()]);
-        assert_eq!(empty.set_context(None, &Fields::default()), Err(ContextError::NothingInUse));
-        let fields = Fields { cluster: Some("a"), ..Fields::default() };
+    fn new_context_is_created_in_the_first_file() {
+        let mut empty = KubeconfigFiles(vec![KubeconfigFile::default()]);
+        assert_eq!(empty.set_context(None, &ContextFields::default()), Err(ContextError::CurrentNotSet));
+        let fields = ContextFields { cluster: Some("a"), ..ContextFields::default() };
         assert_eq!(empty.set_context(Some("new"), &fields), Ok(("new".to_owned(), false)));
         assert_eq!(empty.0[0].config["contexts"], json!([{"name": "new", "context": {"cluster": "a"}}]));
     }
 
     #[test]
-    fn a_context_is_deleted_where_it_is_said_first() {
+    fn context_is_deleted_from_the_first_file_that_defines_it() {
         check(
-            |sources| sources.delete(EntryKind::Context, "away").expect("it is there"),
+            |sources| sources.delete(EntryKind::Context, "away").expect("the context exists"),
             |wanted| drop(wanted.0[0].list_mut(EntryKind::Context).remove(1)),
         );
-        let refused = sources().delete(EntryKind::Context, "nope").expect_err("there is none").to_string();
-        assert_eq!(refused, "cannot delete context nope, not in one");
+        let error = sources().delete(EntryKind::Context, "nope").expect_err("the context does not exist").to_string();
+        assert_eq!(error, "cannot delete context nope, not in one");
     }
 
     #[test]
-    fn a_new_name_reaches_what_is_current() {
+    fn rename_updates_the_current_context() {
         check(
-            |sources| sources.rename_context("home", "haus").expect("it is there"),
+            |sources| sources.rename_context("home", "haus").expect("the context exists"),
             |wanted| {
                 wanted.0[0].config["contexts"][0]["name"] = json!("haus");
-                wanted.0[1].config.insert(CURRENT.to_owned(), json!("haus"));
+                wanted.0[1].config.insert(CURRENT_CONTEXT.to_owned(), json!("haus"));
             },
         );
-        let taken = sources().rename_context("home", "far").expect_err("it is taken").to_string();
+        let taken = sources().rename_context("home", "far").expect_err("the name is taken").to_string();
         assert_eq!(taken, "cannot rename the context \"home\", the context \"far\" already exists in one");
         assert!(sources().rename_context("nope", "x").is_err());
     }

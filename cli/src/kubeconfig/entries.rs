@@ -1,4 +1,4 @@
-//! What a kubeconfig lists: clusters, contexts and users, and single values of them.
+//! Operations on the clusters, contexts and users of a kubeconfig, and on their individual properties.
 
 use std::collections::BTreeSet;
 
@@ -6,40 +6,37 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::contexts::{ContextError, Source, Sources};
+use super::contexts::{ContextError, KubeconfigFile, KubeconfigFiles};
 
-/// One of its lists.
+/// One of the three lists in a kubeconfig.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EntryKind {
-    /// Where something is.
     Cluster,
-    /// Which cluster, as whom.
     Context,
-    /// Who somebody is.
     User,
 }
 
-/// What cannot be set or taken out.
+/// An error in setting or unsetting a property.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PropertyError {
-    /// It leads nowhere.
-    #[error("{0:?} is neither current-context nor clusters.NAME.FIELD, contexts.NAME.FIELD or users.NAME.FIELD")]
+    /// The property path is malformed.
+    #[error(
+        "invalid property {0:?}: expected current-context, clusters.NAME.FIELD, contexts.NAME.FIELD or \
+         users.NAME.FIELD"
+    )]
     Unknown(String),
-    /// It has no such field with a value of its own.
-    #[error("a {kind} has no value {field:?}; it has {}", known.join(", "))]
+    /// The entry has no scalar field of this name.
+    #[error("a {kind} has no field {field:?}; valid fields: {}", known.join(", "))]
     Field {
-        /// `cluster`, `context` or `user`.
         kind: &'static str,
-        /// What was asked for.
         field: String,
-        /// What there is.
+        /// The valid fields.
         known: &'static [&'static str],
     },
-    /// Such as a certificate as it is.
-    #[error("{0} is kept in base64; --set-raw-bytes encodes the value")]
+    /// A `-data` field was given a raw value, such as a PEM certificate.
+    #[error("{0} must be base64-encoded; use --set-raw-bytes to encode the value")]
     NotEncoded(String),
-    /// Neither `true` nor `false`.
-    #[error("{0} is true or false")]
+    #[error("{0} must be true or false")]
     NotBoolean(String),
     /// There is no entry of that name.
     #[error(transparent)]
@@ -47,7 +44,7 @@ pub(crate) enum PropertyError {
 }
 
 impl EntryKind {
-    /// As the file calls the list.
+    /// Returns the key of the list in the file.
     pub(super) fn list(self) -> &'static str {
         match self {
             EntryKind::Cluster => "clusters",
@@ -56,7 +53,7 @@ impl EntryKind {
         }
     }
 
-    /// As an entry calls its content, and people call it.
+    /// Returns the key of an entry's content, which is also the kind's name in messages.
     pub(crate) fn content(self) -> &'static str {
         match self {
             EntryKind::Cluster => "cluster",
@@ -65,7 +62,7 @@ impl EntryKind {
         }
     }
 
-    /// Those that are no lists and have nothing below them.
+    /// Returns the scalar fields.
     fn fields(self) -> &'static [&'static str] {
         match self {
             EntryKind::Cluster => &[
@@ -93,15 +90,16 @@ impl EntryKind {
         }
     }
 
-    /// The list, and the rest of a way into it.
-    fn of(way: &str) -> Option<(EntryKind, &str)> {
-        let (list, rest) = way.split_once('.')?;
-        let part =
-            [EntryKind::Cluster, EntryKind::Context, EntryKind::User].into_iter().find(|part| part.list() == list)?;
-        Some((part, rest))
+    /// Splits a property path into the entry kind and the remainder.
+    fn of(property: &str) -> Option<(EntryKind, &str)> {
+        let (list, rest) = property.split_once('.')?;
+        let entry_kind = [EntryKind::Cluster, EntryKind::Context, EntryKind::User]
+            .into_iter()
+            .find(|entry_kind| entry_kind.list() == list)?;
+        Some((entry_kind, rest))
     }
 
-    /// A name and a field of it. Names may have dots, and fields have none.
+    /// Splits `rest` into an entry name and a field. Names may contain dots; fields do not.
     fn split(self, rest: &str) -> Option<Result<(&str, &'static str), PropertyError>> {
         let (name, field) = rest.rsplit_once('.').filter(|(name, _)| !name.is_empty())?;
         let known = self.fields().iter().find(|known| **known == field);
@@ -110,86 +108,87 @@ impl EntryKind {
     }
 }
 
-impl Sources {
-    /// The names of all, sorted.
-    pub(crate) fn names(&self, part: EntryKind) -> BTreeSet<&str> {
-        self.0.iter().flat_map(|source| source.list(part)).filter_map(|entry| entry["name"].as_str()).collect()
+impl KubeconfigFiles {
+    /// Returns the sorted names of all entries of a kind.
+    pub(crate) fn names(&self, entry_kind: EntryKind) -> BTreeSet<&str> {
+        self.0.iter().flat_map(|source| source.list(entry_kind)).filter_map(|entry| entry["name"].as_str()).collect()
     }
 
-    /// What an entry says; null where it says nothing.
-    pub(crate) fn entry(&self, part: EntryKind, name: &str) -> Option<&Value> {
-        let (file, index) = self.position(part, name)?;
-        self.0.get(file)?.list(part).get(index).map(|entry| &entry[part.content()])
+    /// Returns the content of an entry, which is null if the entry has none.
+    pub(crate) fn entry(&self, entry_kind: EntryKind, name: &str) -> Option<&Value> {
+        let (file, index) = self.position(entry_kind, name)?;
+        self.0.get(file)?.list(entry_kind).get(index).map(|entry| &entry[entry_kind.content()])
     }
 
-    /// The file and the place in its list.
-    pub(super) fn position(&self, part: EntryKind, name: &str) -> Option<(usize, usize)> {
-        let within = |source: &Source| source.list(part).iter().position(|entry| entry["name"] == name);
-        self.0.iter().enumerate().find_map(|(file, source)| Some((file, within(source)?)))
+    /// Returns the index of the file and the index in its list.
+    pub(super) fn position(&self, entry_kind: EntryKind, name: &str) -> Option<(usize, usize)> {
+        let position_in =
+            |source: &KubeconfigFile| source.list(entry_kind).iter().position(|entry| entry["name"] == name);
+        self.0.iter().enumerate().find_map(|(file, source)| Some((file, position_in(source)?)))
     }
 
-    /// Changes fields of an entry, which is made in the first file if there is none. What is null is taken out. Returns whether it
-    /// was there.
-    pub(crate) fn put(&mut self, part: EntryKind, name: &str, fields: &[(&str, Value)]) -> bool {
-        let position = self.position(part, name);
+    /// Updates fields of an entry, creating it in the first file if necessary. A null value removes the field. Returns
+    /// whether the entry already existed.
+    pub(crate) fn put(&mut self, entry_kind: EntryKind, name: &str, fields: &[(&str, Value)]) -> bool {
+        let position = self.position(entry_kind, name);
         let (file, index) = position.unwrap_or((0, usize::MAX));
         let Some(source) = self.0.get_mut(file) else { return false };
-        let list = source.list_mut(part);
+        let list = source.list_mut(entry_kind);
         match list.get_mut(index) {
-            Some(entry) => change(entry, part, fields),
+            Some(entry) => change(entry, entry_kind, fields),
             None => {
-                let mut entry = json!({ "name": name, part.content(): {} });
-                change(&mut entry, part, fields);
+                let mut entry = json!({ "name": name, entry_kind.content(): {} });
+                change(&mut entry, entry_kind, fields);
                 list.push(entry);
             }
         }
         position.is_some()
     }
 
-    /// Removes an entry, and nothing else: others may still name it.
-    pub(crate) fn delete(&mut self, part: EntryKind, name: &str) -> Result<(), ContextError> {
-        let missing = || ContextError::NotDeleted(part.content(), name.to_owned(), self.path().to_owned());
-        let (file, index) = self.position(part, name).ok_or_else(missing)?;
+    /// Removes an entry. References to it are left in place.
+    pub(crate) fn delete(&mut self, entry_kind: EntryKind, name: &str) -> Result<(), ContextError> {
+        let missing = || ContextError::NotDeleted(entry_kind.content(), name.to_owned(), self.path().to_owned());
+        let (file, index) = self.position(entry_kind, name).ok_or_else(missing)?;
         if let Some(source) = self.0.get_mut(file) {
-            source.list_mut(part).remove(index);
+            source.list_mut(entry_kind).remove(index);
         }
         Ok(())
     }
 
-    /// Sets the value that a way such as `contexts.home.namespace` leads to. `is_raw`: bytes are to be encoded first.
-    pub(crate) fn set(&mut self, way: &str, text: &str, is_raw: bool) -> Result<(), PropertyError> {
-        if way == super::contexts::CURRENT {
+    /// Sets the property at a path such as `contexts.home.namespace`. With `is_raw`, the value is base64-encoded first.
+    pub(crate) fn set(&mut self, property: &str, text: &str, is_raw: bool) -> Result<(), PropertyError> {
+        if property == super::contexts::CURRENT_CONTEXT {
             self.set_current(text);
             return Ok(());
         }
-        let unknown = || PropertyError::Unknown(way.to_owned());
-        let (part, rest) = EntryKind::of(way).ok_or_else(unknown)?;
-        let (name, field) = part.split(rest).ok_or_else(unknown)??;
-        self.put(part, name, &[(field, value(field, text, is_raw)?)]);
+        let unknown = || PropertyError::Unknown(property.to_owned());
+        let (entry_kind, rest) = EntryKind::of(property).ok_or_else(unknown)?;
+        let (name, field) = entry_kind.split(rest).ok_or_else(unknown)??;
+        self.put(entry_kind, name, &[(field, value(field, text, is_raw)?)]);
         Ok(())
     }
 
-    /// Takes out what a way leads to, be it a value or an entry.
-    pub(crate) fn unset(&mut self, way: &str) -> Result<(), PropertyError> {
-        if way == super::contexts::CURRENT {
-            self.0.iter_mut().for_each(|source| drop(source.config.remove(way)));
+    /// Removes the property or entry at a path.
+    pub(crate) fn unset(&mut self, property: &str) -> Result<(), PropertyError> {
+        if property == super::contexts::CURRENT_CONTEXT {
+            self.0.iter_mut().for_each(|source| drop(source.config.remove(property)));
             return Ok(());
         }
-        let unknown = || PropertyError::Unknown(way.to_owned());
-        let (part, rest) = EntryKind::of(way).ok_or_else(unknown)?;
-        if self.position(part, rest).is_some() {
-            return Ok(self.delete(part, rest)?);
+        let unknown = || PropertyError::Unknown(property.to_owned());
+        let (entry_kind, rest) = EntryKind::of(property).ok_or_else(unknown)?;
+        if self.position(entry_kind, rest).is_some() {
+            return Ok(self.delete(entry_kind, rest)?);
         }
-        let (name, field) = part.split(rest).ok_or_else(unknown)??;
-        if self.position(part, name).is_none() {
-            return Err(ContextError::Missing { kind: part.content(), name: name.to_owned() }.into());
+        let (name, field) = entry_kind.split(rest).ok_or_else(unknown)??;
+        if self.position(entry_kind, name).is_none() {
+            return Err(ContextError::Missing { kind: entry_kind.content(), name: name.to_owned() }.into());
         }
-        self.put(part, name, &[(field, Value::Null)]);
+        self.put(entry_kind, name, &[(field, Value::Null)]);
         Ok(())
     }
 }
 
-/// As the file keeps it.
+/// Converts a value to the form in which the file stores it.
 fn value(field: &str, text: &str, is_raw: bool) -> Result<Value, PropertyError> {
     match field {
         _ if field.ends_with("-data") && is_raw => Ok(json!(STANDARD.encode(text))),
@@ -203,9 +202,9 @@ fn value(field: &str, text: &str, is_raw: bool) -> Result<Value, PropertyError> 
     }
 }
 
-fn change(entry: &mut Value, part: EntryKind, fields: &[(&str, Value)]) {
+fn change(entry: &mut Value, entry_kind: EntryKind, fields: &[(&str, Value)]) {
     let Some(entry) = entry.as_object_mut() else { return };
-    let content = entry.entry(part.content()).or_insert(Value::Null);
+    let content = entry.entry(entry_kind.content()).or_insert(Value::Null);
     if !content.is_object() {
         *content = json!({});
     }
@@ -218,17 +217,17 @@ fn change(entry: &mut Value, part: EntryKind, fields: &[(&str, Value)]) {
     }
 }
 
-impl Source {
-    fn list(&self, part: EntryKind) -> &[Value] {
-        self.config.get(part.list()).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+impl KubeconfigFile {
+    fn list(&self, entry_kind: EntryKind) -> &[Value] {
+        self.config.get(entry_kind.list()).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
     }
 
-    pub(super) fn list_mut(&mut self, part: EntryKind) -> &mut Vec<Value> {
-        let list = self.config.entry(part.list()).or_insert(Value::Null);
+    pub(super) fn list_mut(&mut self, entry_kind: EntryKind) -> &mut Vec<Value> {
+        let list = self.config.entry(entry_kind.list()).or_insert(Value::Null);
         if !list.is_array() {
-            *list = json!([]); // `null`, as Go writes an empty list; a kubeconfig with anything else is not read.
+            *list = json!([]); // Go writes an empty list as `null`; any other type was rejected when the file was read.
         }
-        list.as_array_mut().expect("it was made a list, if it was none")
+        list.as_array_mut().expect("the value was just set to an array")
     }
 }
 
@@ -236,43 +235,44 @@ impl Source {
 mod tests {
     use super::*;
 
-    fn sources() -> Sources {
+    fn sources() -> KubeconfigFiles {
         let config = json!({
             "current-context": "home",
             "clusters": [{"name": "a.b", "cluster": {"server": "https://old"}}],
             "users": null,
         });
-        Sources(vec![Source { path: "one".into(), config: config.as_object().cloned().expect("an object") }])
+        KubeconfigFiles(vec![KubeconfigFile { path: "one".into(), config: config.as_object().cloned().unwrap() }])
     }
 
     #[test]
-    fn a_value_is_set_where_its_way_leads() {
+    fn set_writes_the_property_at_its_path() {
         let mut changed = sources();
-        changed.set("clusters.a.b.server", "https://new", false).expect("it is there");
-        changed.set("users.jane.token", "abc", false).expect("she is made");
-        changed.set("users.jane.client-key-data", "key", true).expect("it is encoded");
-        changed.set("current-context", "away", false).expect("it can be set");
+        changed.set("clusters.a.b.server", "https://new", false).expect("the cluster exists");
+        changed.set("users.jane.token", "abc", false).expect("the user is created");
+        changed.set("users.jane.client-key-data", "key", true).expect("the value is encoded");
+        changed.set("current-context", "away", false).expect("the context is set");
         assert_eq!(changed.entry(EntryKind::Cluster, "a.b"), Some(&json!({"server": "https://new"})));
         assert_eq!(changed.entry(EntryKind::User, "jane"), Some(&json!({"token": "abc", "client-key-data": "a2V5"})));
         assert_eq!(changed.current(), Some("away"));
     }
 
     #[test]
-    fn what_leads_nowhere_is_told() {
-        let told = |way: &str, text: &str| sources().set(way, text, false).expect_err(way).to_string();
-        assert!(told("clusters", "x").contains("clusters.NAME.FIELD"));
-        assert!(told("contexts.home.colour", "x").contains("namespace"));
-        assert!(told("users.jane.client-key-data", "no base64!").contains("--set-raw-bytes"));
-        assert!(told("clusters.a.disable-compression", "maybe").contains("true or false"));
+    fn invalid_property_or_value_is_explained() {
+        let error_for =
+            |property: &str, text: &str| sources().set(property, text, false).expect_err(property).to_string();
+        assert!(error_for("clusters", "x").contains("clusters.NAME.FIELD"));
+        assert!(error_for("contexts.home.colour", "x").contains("namespace"));
+        assert!(error_for("users.jane.client-key-data", "no base64!").contains("--set-raw-bytes"));
+        assert!(error_for("clusters.a.disable-compression", "maybe").contains("true or false"));
     }
 
     #[test]
-    fn values_and_entries_are_taken_out() {
+    fn unset_removes_properties_and_entries() {
         let mut changed = sources();
-        changed.unset("clusters.a.b.server").expect("it is there");
+        changed.unset("clusters.a.b.server").expect("the field exists");
         assert_eq!(changed.entry(EntryKind::Cluster, "a.b"), Some(&json!({})));
-        changed.unset("clusters.a.b").expect("it is there");
-        changed.unset("current-context").expect("it is there");
+        changed.unset("clusters.a.b").expect("the cluster exists");
+        changed.unset("current-context").expect("the key exists");
         assert_eq!((changed.names(EntryKind::Cluster).len(), changed.current()), (0, None));
         assert!(changed.unset("clusters.a.b.server").is_err());
     }

@@ -1,12 +1,13 @@
-//! What a kubeconfig says itself, or leaves to files.
+//! Resolves kubeconfig values that are either inline or in a referenced file.
 
 use std::path::Path;
 
+use xebec_cli_input::text;
+
 use super::KubeconfigError;
-use crate::text;
 
 /// Inline data wins over a file, as in kubectl.
-pub(super) fn either(inline: Option<Vec<u8>>, path: Option<&Path>) -> Result<Option<Vec<u8>>, KubeconfigError> {
+pub(super) fn inline_or_file(inline: Option<Vec<u8>>, path: Option<&Path>) -> Result<Option<Vec<u8>>, KubeconfigError> {
     match (inline, path.filter(|path| !path.as_os_str().is_empty())) {
         (Some(bytes), _) => Ok(Some(bytes)),
         (None, Some(path)) => {

@@ -1,19 +1,20 @@
-//! Programs in a pod need no kubeconfig: the pod's account, and where the API is, are given to every container.
+//! In-cluster configuration. A process in a pod needs no kubeconfig: every container gets the service account's files
+//! and the API server's address.
 
 use std::path::Path;
 
-use xebec_proto::endpoint::before_port;
+use xebec_cli_input::text;
+use xebec_proto::endpoint::bracket_ipv6;
 
 use super::model::{Cluster, Config, Context, NamedCluster, NamedContext, NamedUser, User};
-use crate::text;
 
-/// Where the account's files are.
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// Mount path of the service account's token, CA and namespace.
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const NAME: &str = "in-cluster";
 
-/// What a kubeconfig would say, if this program runs in a pod.
+/// Returns the equivalent kubeconfig, if this process runs in a pod.
 pub(super) fn config() -> Option<Config> {
-    read(Path::new(ACCOUNT), |name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+    read(Path::new(SERVICE_ACCOUNT_DIR), |name| std::env::var(name).ok().filter(|value| !value.is_empty()))
 }
 
 fn read(account: &Path, variable: impl Fn(&str) -> Option<String>) -> Option<Config> {
@@ -22,7 +23,7 @@ fn read(account: &Path, variable: impl Fn(&str) -> Option<String>) -> Option<Con
     let namespace = text::read(&account.join("namespace")).ok().map(|name| name.trim().to_owned());
     let namespace = variable("POD_NAMESPACE").or(namespace);
     let cluster = Cluster {
-        server: format!("https://{}:{port}", before_port(&host)),
+        server: format!("https://{}:{port}", bracket_ipv6(&host)),
         certificate_authority: Some(account.join("ca.crt")),
         ..Cluster::default()
     };
@@ -42,8 +43,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_knows_its_cluster_and_its_account() {
-        let account = tempfile::tempdir().expect("a folder");
+    fn config_is_built_from_environment_and_service_account() {
+        let account = tempfile::tempdir().expect("a temporary directory");
         let variable = |name: &str| match name {
             "KUBERNETES_SERVICE_HOST" => Some("fd00::1".to_owned()),
             "KUBERNETES_SERVICE_PORT" => Some("443".to_owned()),
@@ -51,11 +52,11 @@ mod tests {
         };
         assert!(read(account.path(), variable).is_none(), "there is no token");
         for (name, text) in [("token", "secret"), ("namespace", "shop\n")] {
-            std::fs::write(account.path().join(name), text).expect("written");
+            std::fs::write(account.path().join(name), text).unwrap();
         }
-        let config = read(account.path(), variable).expect("a pod");
-        assert_eq!(config.cluster(NAME).expect("named").server, "https://[fd00::1]:443");
-        assert_eq!(config.context(NAME).expect("named").namespace.as_deref(), Some("shop"));
-        assert!(read(account.path(), |_| None).is_none(), "this is no pod");
+        let config = read(account.path(), variable).expect("an in-cluster configuration");
+        assert_eq!(config.cluster(NAME).unwrap().server, "https://[fd00::1]:443");
+        assert_eq!(config.context(NAME).unwrap().namespace.as_deref(), Some("shop"));
+        assert!(read(account.path(), |_| None).is_none(), "the service environment variables are unset");
     }
 }

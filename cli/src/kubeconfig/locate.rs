@@ -1,4 +1,4 @@
-//! Which files are read.
+//! Determines which kubeconfig files to read.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -6,40 +6,41 @@ use std::path::{Path, PathBuf};
 
 use super::KubeconfigError;
 
-/// Readable by root on a master, where `xebec install` has `xebec server` write it.
-pub(crate) const ADMIN: &str = "/etc/xebec/admin.kubeconfig";
+/// The admin kubeconfig that an installed master writes; readable by root.
+pub(crate) const ADMIN_KUBECONFIG_PATH: &str = "/etc/xebec/admin.kubeconfig";
 
-/// The kubeconfig files, the most important first.
+/// Returns the kubeconfig files in order of precedence.
 pub(crate) fn locate(flag: Option<&Path>) -> Result<Vec<PathBuf>, KubeconfigError> {
     if let Some(path) = flag {
         return Ok(vec![path.to_owned()]);
     }
-    let named = named_by_environment();
+    let named = paths_from_env();
     if !named.is_empty() {
-        return Ok(existing(&named).unwrap_or(named)); // none exists: reading the first says so
+        return Ok(existing(&named).unwrap_or(named)); // If none exists, reading the first reports the error.
     }
-    let usual = usual();
-    let found = first(&usual, |path| File::open(path).is_ok());
-    let looked_for = || usual.iter().map(|path| path.display().to_string()).collect();
+    let default_paths = default_paths();
+    let found = first_readable(&default_paths, |path| File::open(path).is_ok());
+    let looked_for = || default_paths.iter().map(|path| path.display().to_string()).collect();
     found.map(|path| vec![path]).ok_or_else(|| KubeconfigError::NotFound { looked_for: looked_for() })
 }
 
-/// On a master, people have files of their own beside the administrator's, which they may not read.
-fn first(usual: &[PathBuf], can_read: impl Fn(&Path) -> bool) -> Option<PathBuf> {
-    let there = || usual.iter().filter(|path| path.is_file());
-    there().find(|path| can_read(path)).or(there().next()).cloned()
+/// Returns the first readable file, or else the first that exists. On a master, users who cannot read the admin
+/// kubeconfig have their own.
+fn first_readable(default_paths: &[PathBuf], can_read: impl Fn(&Path) -> bool) -> Option<PathBuf> {
+    let existing_files = || default_paths.iter().filter(|path| path.is_file());
+    existing_files().find(|path| can_read(path)).or(existing_files().next()).cloned()
 }
 
-/// The same for those who write: where there is no file, there will be one.
+/// Like `locate`, for writing: falls back to `~/.kube/config` if no file exists.
 pub(super) fn locate_or_new(flag: Option<&Path>) -> Result<Vec<PathBuf>, KubeconfigError> {
-    locate(flag).or_else(|none| own().map(|path| vec![path]).ok_or(none))
+    locate(flag).or_else(|not_found| home_kubeconfig().map(|path| vec![path]).ok_or(not_found))
 }
 
-fn named_by_environment() -> Vec<PathBuf> {
+fn paths_from_env() -> Vec<PathBuf> {
     named(&std::env::var_os("KUBECONFIG").unwrap_or_default())
 }
 
-/// Each once: shells that add to the variable when they start name a file again and again.
+/// Splits `KUBECONFIG` and removes duplicates, which arise when shells append to the variable at every start.
 fn named(variable: &OsStr) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for path in std::env::split_paths(variable).filter(|path| !path.as_os_str().is_empty()) {
@@ -55,12 +56,12 @@ fn existing(named: &[PathBuf]) -> Option<Vec<PathBuf>> {
     (!existing.is_empty()).then_some(existing)
 }
 
-fn usual() -> Vec<PathBuf> {
-    std::iter::once(PathBuf::from(ADMIN)).chain(own()).collect()
+fn default_paths() -> Vec<PathBuf> {
+    std::iter::once(PathBuf::from(ADMIN_KUBECONFIG_PATH)).chain(home_kubeconfig()).collect()
 }
 
-/// The one of a person.
-fn own() -> Option<PathBuf> {
+/// Returns `~/.kube/config`.
+fn home_kubeconfig() -> Option<PathBuf> {
     std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/config"))
 }
 
@@ -69,20 +70,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_counts_once() {
+    fn duplicate_paths_are_removed() {
         assert_eq!(named(OsStr::new(":/a:/b:/a::/b")), [Path::new("/a"), Path::new("/b")]);
         assert!(named(OsStr::new("")).is_empty());
     }
 
     #[test]
-    fn who_may_not_read_the_administrators_file_has_his_own() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let usual = ["admin", "own"].map(|name| folder.path().join(name));
-        let found = |readable: &str| first(&usual, |path| path.ends_with(readable));
-        assert_eq!(found("own"), None, "there is none");
-        std::fs::write(&usual[0], "").expect("written");
-        assert_eq!(found("own").as_ref(), Some(&usual[0]), "its error says why");
-        std::fs::write(&usual[1], "").expect("written");
-        assert_eq!((found("admin").as_ref(), found("own").as_ref()), (Some(&usual[0]), Some(&usual[1])));
+    fn unreadable_admin_kubeconfig_falls_back_to_the_home_file() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let default_paths = ["admin", "own"].map(|name| dir.path().join(name));
+        let found = |readable: &str| first_readable(&default_paths, |path| path.ends_with(readable));
+        assert_eq!(found("own"), None, "no file exists");
+        std::fs::write(&default_paths[0], "").unwrap();
+        assert_eq!(
+            found("own").as_ref(),
+            Some(&default_paths[0]),
+            "an unreadable file is returned, so that its error is reported"
+        );
+        std::fs::write(&default_paths[1], "").unwrap();
+        assert_eq!(
+            (found("admin").as_ref(), found("own").as_ref()),
+            (Some(&default_paths[0]), Some(&default_paths[1]))
+        );
     }
 }

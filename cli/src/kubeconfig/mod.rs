@@ -1,8 +1,9 @@
-//! Where the cluster is and who we are: the kubeconfig, as kubectl reads it.
+//! Loads the cluster address and credentials from a kubeconfig, as kubectl does.
 //!
-//! Found in this order: `--kubeconfig`, `$KUBECONFIG` (several files, the first to name a thing wins), the administrator's file
-//! of a master on this machine, `~/.kube/config`, the account of the pod that this program runs in, the file of `xebec dev`.
+//! Lookup order: `--kubeconfig`, `$KUBECONFIG` (several files; the first to define an entry wins), the admin kubeconfig
+//! of a master on this machine, `~/.kube/config`, the in-cluster service account, the kubeconfig of `xebec dev`.
 
+pub(crate) mod admin_copy;
 mod contexts;
 mod disk;
 mod entries;
@@ -13,166 +14,134 @@ mod model;
 mod overrides;
 mod plugin;
 mod proxy;
-pub(crate) mod shown;
 mod splice;
 mod user;
+pub(crate) mod view;
 
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-
-pub(crate) use contexts::{Fields, Sources};
+pub(crate) use contexts::{ContextFields, KubeconfigFiles};
 pub(crate) use disk::{change, sources};
 pub(crate) use entries::EntryKind;
-pub(crate) use locate::{ADMIN, locate};
+pub(crate) use locate::{ADMIN_KUBECONFIG_PATH, locate};
 use model::{Cluster, Config, Context, User};
-pub(crate) use user::Proof;
+pub(crate) use user::UserAuth;
+use xebec_cli_input::text;
+use xebec_cli_input::yaml;
+use xebec_cli_input::yaml::YamlError;
 use xebec_proto::dial::{ProxyError, Route};
 use xebec_proto::endpoint::{Endpoint, EndpointError};
 
 use crate::args::{ConfigOverrides, Connection};
-use crate::text;
-use crate::yaml::{self, YamlError};
 
-/// Where `xebec dev` has the administrator's file, unless it is told to keep its data elsewhere.
-const DEV: &str = "/var/lib/xebec/dev/server/admin.kubeconfig";
+/// The admin kubeconfig of `xebec dev` in its default data directory.
+const DEV_KUBECONFIG: &str = "/var/lib/xebec/dev/server/admin.kubeconfig";
 
-/// Certificate chain and key, PEM.
+/// Certificate chain and key, in PEM format.
 type ChainAndKey = (Vec<u8>, Vec<u8>);
 
-/// What one connection needs.
+/// Everything needed to open a connection.
 pub(crate) struct Credentials {
-    /// Where the API is.
+    /// Address of the API server.
     pub(crate) endpoint: Endpoint,
-    /// How it is reached.
+    /// Proxy and TLS server name.
     pub(crate) route: Route,
-    /// Which servers are believed.
-    pub(crate) trust: Trust,
-    /// Who we are.
-    pub(crate) proof: Proof,
+    pub(crate) trust: ServerTrust,
+    pub(crate) auth: UserAuth,
     /// The context's namespace.
     pub(crate) namespace: Option<String>,
 }
 
-/// By whom a server's certificate must be.
+/// How the server's certificate is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Trust {
-    /// One of these authorities, PEM.
-    Authorities(Vec<u8>),
-    /// An authority that this machine trusts: the kubeconfig names none.
+pub(crate) enum ServerTrust {
+    /// Against these CA certificates, in PEM format.
+    CaBundle(Vec<u8>),
+    /// Against the system's trusted CAs, because the kubeconfig has none.
     System,
-    /// Anybody: `insecure-skip-tls-verify`.
-    Anybody,
+    /// Not at all: `insecure-skip-tls-verify`.
+    Insecure,
 }
 
-/// What a kubeconfig can lack.
+/// An error in loading or modifying a kubeconfig.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KubeconfigError {
-    /// None was named, and none is where one is usually found.
+    /// No kubeconfig was specified, and none is in the default locations.
     #[error("no kubeconfig was found (looked for {})", looked_for.join(", "))]
-    NotFound {
-        /// Where.
-        looked_for: Vec<String>,
-    },
-    /// It, or a file it names.
+    NotFound { looked_for: Vec<String> },
+    /// The kubeconfig, or a file that it references, is unreadable.
     #[error("cannot read {}", path.display())]
     Read {
-        /// The file.
         path: PathBuf,
         #[source]
         source: std::io::Error,
     },
-    /// It stays as it was.
+    /// The file is left unchanged.
     #[error("cannot write {}", path.display())]
     Write {
-        /// The file.
         path: PathBuf,
         #[source]
         source: std::io::Error,
     },
-    /// Somebody else writes it.
-    #[error("{} is being changed by another program; if there is none, remove {}", path.display(), lock.display())]
+    /// Another process holds the lock.
+    #[error("{} is locked by another process; if no other process is modifying it, remove {}", path.display(), lock.display())]
     Locked {
-        /// The file.
         path: PathBuf,
-        /// What says so.
+        /// The lock file.
         lock: PathBuf,
     },
-    /// It is not a kubeconfig.
-    #[error("{} is not a kubeconfig: {reason}", path.display())]
+    #[error("{} is not a valid kubeconfig: {reason}", path.display())]
     Parse {
-        /// The file.
         path: PathBuf,
-        /// With line and column.
+        /// Includes the line and column.
         reason: YamlError,
     },
-    /// A context, cluster or user that is named and not there.
-    #[error("the kubeconfig has no {kind} {name:?}; it has {}", list(known))]
+    /// A referenced context, cluster or user does not exist.
+    #[error("the kubeconfig has no {kind} {name:?}; available: {}", list(known))]
     Unknown {
-        /// `context`, `cluster` or `user`.
         kind: &'static str,
-        /// What was asked for.
         name: String,
-        /// What there is.
+        /// The names that do exist.
         known: Vec<String>,
     },
-    /// Neither `--context` nor `current-context`.
-    #[error("the kubeconfig has no current-context; it has the contexts {}", list(known))]
-    NoContext {
-        /// What there is.
-        known: Vec<String>,
-    },
-    /// An entry this program cannot use.
-    #[error("cluster {cluster:?} of the kubeconfig: {problem}")]
-    Cluster {
-        /// Its name.
-        cluster: String,
-        /// What is wrong with it.
-        problem: &'static str,
-    },
-    /// A cluster's `server`.
-    #[error("cluster {cluster:?} of the kubeconfig")]
+    /// Neither `--context` nor `current-context` is set.
+    #[error("the kubeconfig has no current-context; available contexts: {}", list(known))]
+    NoContext { known: Vec<String> },
+    /// An invalid cluster entry.
+    #[error("cluster {cluster:?} in the kubeconfig: {problem}")]
+    Cluster { cluster: String, problem: &'static str },
+    /// An invalid `server` URL.
+    #[error("cluster {cluster:?} in the kubeconfig")]
     Server {
-        /// Its name.
         cluster: String,
         #[source]
         source: EndpointError,
     },
-    /// A cluster's `proxy-url`, or that of the environment.
-    #[error("the proxy of cluster {cluster:?}")]
+    /// An invalid `proxy-url` or proxy environment variable.
+    #[error("invalid proxy for cluster {cluster:?}")]
     Proxy {
-        /// Its name.
         cluster: String,
         #[source]
         source: ProxyError,
     },
-    /// A user this program cannot be.
-    #[error("user {user:?} of the kubeconfig: {problem}")]
-    User {
-        /// Its name.
-        user: String,
-        /// What is wrong with it.
-        problem: &'static str,
-    },
-    /// Flags that make no sense together.
+    /// An invalid or unsupported user entry.
+    #[error("user {user:?} in the kubeconfig: {problem}")]
+    User { user: String, problem: &'static str },
+    /// An invalid combination of flags.
     #[error("{problem}")]
-    Overrides {
-        /// Which, and why.
-        problem: &'static str,
-    },
-    /// The program that logs a user in did not.
-    #[error("user {user:?} of the kubeconfig cannot log in")]
+    Overrides { problem: &'static str },
+    /// The exec credential plugin failed.
+    #[error("cannot get credentials for kubeconfig user {user:?}")]
     Plugin {
-        /// Its name.
         user: String,
         #[source]
         source: plugin::PluginError,
     },
-    /// Inline data that is no base64.
-    #[error("{field} in the kubeconfig is not base64")]
+    /// Inline data that is not valid base64.
+    #[error("{field} in the kubeconfig is not valid base64")]
     Data {
-        /// Which.
         field: &'static str,
         #[source]
         source: base64::DecodeError,
@@ -183,17 +152,17 @@ fn list(names: &[String]) -> String {
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
-/// Reads what `connection` points at. Who says on the command line where the cluster is needs no kubeconfig.
+/// Loads the kubeconfig that `connection` selects. With `--server`, no kubeconfig is required.
 pub(crate) fn load(connection: &Connection) -> Result<Credentials, KubeconfigError> {
     let config = match locate(connection.kubeconfig.as_deref()) {
         Ok(paths) => merged(&paths)?,
-        Err(none) => match in_cluster::config() {
+        Err(not_found) => match in_cluster::config() {
             Some(config) => config,
             None if connection.given.server.is_some() => Config::default(),
-            None => read(Path::new(DEV)).map_err(|_| none)?,
+            None => read(Path::new(DEV_KUBECONFIG)).map_err(|_| not_found)?,
         },
     };
-    choose(&config, connection.context.as_deref(), &connection.given)
+    resolve(&config, connection.context.as_deref(), &connection.given)
 }
 
 fn merged(paths: &[PathBuf]) -> Result<Config, KubeconfigError> {
@@ -207,39 +176,39 @@ fn merged(paths: &[PathBuf]) -> Result<Config, KubeconfigError> {
 fn read(path: &Path) -> Result<Config, KubeconfigError> {
     let text = text::read(path).map_err(|source| KubeconfigError::Read { path: path.to_owned(), source })?;
     let mut config: Config =
-        yaml::one(&text).map_err(|reason| KubeconfigError::Parse { path: path.to_owned(), reason })?;
+        yaml::parse_single(&text).map_err(|reason| KubeconfigError::Parse { path: path.to_owned(), reason })?;
     config.make_absolute(path.parent().unwrap_or(Path::new(".")));
     Ok(config)
 }
 
-fn choose(config: &Config, wanted: Option<&str>, given: &ConfigOverrides) -> Result<Credentials, KubeconfigError> {
-    let context = overrides::context(given, chosen(config, wanted, given)?);
+fn resolve(config: &Config, wanted: Option<&str>, overrides: &ConfigOverrides) -> Result<Credentials, KubeconfigError> {
+    let context = overrides::context(overrides, chosen(config, wanted, overrides)?);
     let clusters = || config.clusters.iter().map(|entry| entry.name.clone()).collect();
-    let nowhere = Cluster::default();
-    let cluster = config.cluster(&context.cluster).or_else(|| context.cluster.is_empty().then_some(&nowhere));
+    let empty_cluster = Cluster::default();
+    let cluster = config.cluster(&context.cluster).or_else(|| context.cluster.is_empty().then_some(&empty_cluster));
     let cluster = cluster.ok_or_else(|| unknown("cluster", &context.cluster, clusters()))?;
-    let cluster = overrides::cluster(given, cluster.clone());
+    let cluster = overrides::cluster(overrides, cluster.clone());
     let users = || config.users.iter().map(|entry| entry.name.clone()).collect();
-    let nobody = User::default();
-    let user = config.user(&context.user).or_else(|| context.user.is_empty().then_some(&nobody));
+    let anonymous = User::default();
+    let user = config.user(&context.user).or_else(|| context.user.is_empty().then_some(&anonymous));
     let user = user.ok_or_else(|| unknown("user", &context.user, users()))?;
-    let user = overrides::user(given, user.clone())?;
+    let user = overrides::user(overrides, user.clone())?;
     let endpoint = server(&context.cluster, &cluster)?;
     Ok(Credentials {
         route: route(&context.cluster, &cluster, &endpoint)?,
         endpoint,
         trust: trust(&context.cluster, &cluster)?,
-        proof: user::prove(&context.user, &user, &cluster, given.kuberc.as_deref())?,
+        auth: user::resolve_auth(&context.user, &user, &cluster, overrides.kuberc.as_deref())?,
         namespace: context.namespace.filter(|name| !name.is_empty()),
     })
 }
 
-/// The context that is named, or the current one. None is needed by who says where the cluster is.
-fn chosen(config: &Config, wanted: Option<&str>, given: &ConfigOverrides) -> Result<Context, KubeconfigError> {
+/// Returns the named or the current context. With `--server` or `--cluster`, no context is required.
+fn chosen(config: &Config, wanted: Option<&str>, overrides: &ConfigOverrides) -> Result<Context, KubeconfigError> {
     let known = || config.contexts.iter().map(|entry| entry.name.clone()).collect::<Vec<_>>();
     match wanted.or(config.current_context.as_deref()).filter(|name| !name.is_empty()) {
         Some(name) => config.context(name).cloned().ok_or_else(|| unknown("context", name, known())),
-        None if given.server.is_some() || given.cluster.is_some() => Ok(Context::default()),
+        None if overrides.server.is_some() || overrides.cluster.is_some() => Ok(Context::default()),
         None => Err(KubeconfigError::NoContext { known: known() }),
     }
 }
@@ -264,20 +233,20 @@ fn route(name: &str, cluster: &Cluster, endpoint: &Endpoint) -> Result<Route, Ku
     Ok(Route { proxy, server_name, ..Route::default() })
 }
 
-fn trust(name: &str, cluster: &Cluster) -> Result<Trust, KubeconfigError> {
+fn trust(name: &str, cluster: &Cluster) -> Result<ServerTrust, KubeconfigError> {
     let data = inline("certificate-authority-data", cluster.certificate_authority_data.as_deref())?;
-    match (file::either(data, cluster.certificate_authority.as_deref())?, cluster.insecure_skip_tls_verify) {
-        (Some(authorities), false) => Ok(Trust::Authorities(authorities)),
-        (None, false) => Ok(Trust::System),
-        (None, true) => Ok(Trust::Anybody),
+    match (file::inline_or_file(data, cluster.certificate_authority.as_deref())?, cluster.insecure_skip_tls_verify) {
+        (Some(ca_bundle), false) => Ok(ServerTrust::CaBundle(ca_bundle)),
+        (None, false) => Ok(ServerTrust::System),
+        (None, true) => Ok(ServerTrust::Insecure),
         (Some(_), true) => {
-            let problem = "certificate-authority and insecure-skip-tls-verify exclude each other";
+            let problem = "certificate-authority and insecure-skip-tls-verify are mutually exclusive";
             Err(KubeconfigError::Cluster { cluster: name.to_owned(), problem })
         }
     }
 }
 
-/// Long data may stand on several lines.
+/// Decodes inline base64 data, which may span several lines.
 fn inline(field: &'static str, data: Option<&str>) -> Result<Option<Vec<u8>>, KubeconfigError> {
     let decode = |text: &str| {
         let text: String = text.split_ascii_whitespace().collect();
@@ -306,88 +275,89 @@ contexts:
 ";
 
     fn config() -> Config {
-        yaml::one(TWO_CLUSTERS).expect("a kubeconfig")
+        yaml::parse_single(TWO_CLUSTERS).unwrap()
     }
 
     #[test]
-    fn the_current_context_is_used() {
-        let chosen = choose(&config(), None, &ConfigOverrides::default()).expect("home is complete");
+    fn current_context_is_used() {
+        let chosen = resolve(&config(), None, &ConfigOverrides::default()).expect("home is complete");
         assert_eq!(
             (chosen.endpoint.url().as_str(), chosen.trust),
-            ("https://a:6443", Trust::Authorities(b"ca".to_vec()))
+            ("https://a:6443", ServerTrust::CaBundle(b"ca".to_vec()))
         );
-        assert_eq!(chosen.proof.certificate, Some((b"cert".to_vec(), b"key".to_vec())));
+        assert_eq!(chosen.auth.certificate, Some((b"cert".to_vec(), b"key".to_vec())));
         assert_eq!(chosen.namespace.as_deref(), Some("shop"));
     }
 
     #[test]
-    fn what_is_missing_is_named_with_what_there_is() {
-        let error =
-            |context| choose(&config(), Some(context), &ConfigOverrides::default()).err().expect("refused").to_string();
-        assert_eq!(error("hmoe"), "the kubeconfig has no context \"hmoe\"; it has home, away, lost");
-        assert_eq!(error("lost"), "the kubeconfig has no cluster \"c\"; it has a, b");
+    fn missing_entry_error_lists_the_available_names() {
+        let error = |context| resolve(&config(), Some(context), &ConfigOverrides::default()).err().unwrap().to_string();
+        assert_eq!(error("hmoe"), "the kubeconfig has no context \"hmoe\"; available: home, away, lost");
+        assert_eq!(error("lost"), "the kubeconfig has no cluster \"c\"; available: a, b");
     }
 
     #[test]
-    fn any_server_will_do_only_for_who_says_so() {
-        let choose = |given: &ConfigOverrides| choose(&config(), Some("away"), given);
-        assert_eq!(choose(&ConfigOverrides::default()).expect("it says so").trust, Trust::Anybody);
+    fn tls_verification_is_skipped_only_on_request() {
+        let resolve_away = |overrides: &ConfigOverrides| resolve(&config(), Some("away"), overrides);
+        assert_eq!(
+            resolve_away(&ConfigOverrides::default()).expect("the cluster skips verification").trust,
+            ServerTrust::Insecure
+        );
         let verifies = ConfigOverrides { insecure_skip_tls_verify: Some(false), ..ConfigOverrides::default() };
-        assert_eq!(choose(&verifies).expect("the machine knows authorities").trust, Trust::System);
+        assert_eq!(resolve_away(&verifies).expect("the system CAs are used").trust, ServerTrust::System);
         let (skips, file) = (Some(true), Some("Cargo.toml".into()));
         let both = ConfigOverrides {
             insecure_skip_tls_verify: skips,
             certificate_authority: file,
             ..ConfigOverrides::default()
         };
-        assert!(choose(&both).err().expect("refused").to_string().contains("exclude each other"));
+        assert!(resolve_away(&both).err().unwrap().to_string().contains("mutually exclusive"));
     }
 
     #[test]
-    fn the_first_file_to_name_a_thing_wins() {
+    fn first_file_to_define_an_entry_wins() {
         let mut merged = config();
         let mut other = config();
         other.current_context = Some("away".to_owned());
         other.clusters[0].cluster.server = "https://other".to_owned();
         merged.merge(other);
         assert_eq!(merged.current_context.as_deref(), Some("home"));
-        assert_eq!(merged.cluster("a").expect("there").server, "https://a:6443");
+        assert_eq!(merged.cluster("a").unwrap().server, "https://a:6443");
     }
 
     #[test]
-    fn what_is_empty_does_not_win() {
+    fn empty_values_do_not_override_later_files() {
         let mut merged: Config =
-            yaml::one("{current-context: '', clusters: null, users: null, contexts: }").expect("null lists");
+            yaml::parse_single("{current-context: '', clusters: null, users: null, contexts: }").expect("null lists");
         merged.merge(config());
         assert_eq!(merged.current_context.as_deref(), Some("home"));
         assert_eq!(
-            choose(&merged, None, &ConfigOverrides::default()).expect("home is complete").endpoint.url(),
+            resolve(&merged, None, &ConfigOverrides::default()).expect("home is complete").endpoint.url(),
             "https://a:6443"
         );
     }
 
     #[test]
-    fn what_kubectl_takes_is_taken() {
+    fn accepts_nulls_and_wrapped_base64_like_kubectl() {
         let text = "
 current-context: c
 clusters: [{name: c, cluster: {server: 'https://api.example', tls-server-name: m1, certificate-authority-data: \"Y2\\n E=\\n\"}}]
 contexts: [{name: c, context: {cluster: c, user: null, namespace: null}}]
 ";
-        let chosen =
-            choose(&yaml::one(text).expect("a kubeconfig"), None, &ConfigOverrides::default()).expect("complete");
+        let chosen = resolve(&yaml::parse_single(text).unwrap(), None, &ConfigOverrides::default()).unwrap();
         assert_eq!(chosen.endpoint.url(), "https://api.example:443");
-        assert_eq!(chosen.trust, Trust::Authorities(b"ca".to_vec()));
+        assert_eq!(chosen.trust, ServerTrust::CaBundle(b"ca".to_vec()));
         assert_eq!(chosen.route.server_name.as_deref(), Some("m1"));
-        assert_eq!(chosen.proof, Proof::default());
+        assert_eq!(chosen.auth, UserAuth::default());
     }
 
     #[test]
-    fn who_names_no_authority_trusts_those_of_the_machine() {
-        for authority in ["", ", certificate-authority: ''", ", certificate-authority-data: ''"] {
-            let text = format!("{{clusters: [{{name: c, cluster: {{server: 'https://api.example'{authority}}}}}]}}");
-            let given = ConfigOverrides { cluster: Some("c".to_owned()), ..ConfigOverrides::default() };
-            let chosen = choose(&yaml::one(&text).expect("a kubeconfig"), None, &given).expect("complete");
-            assert_eq!(chosen.trust, Trust::System, "{text}");
+    fn system_cas_are_used_without_a_certificate_authority() {
+        for ca_field in ["", ", certificate-authority: ''", ", certificate-authority-data: ''"] {
+            let text = format!("{{clusters: [{{name: c, cluster: {{server: 'https://api.example'{ca_field}}}}}]}}");
+            let overrides = ConfigOverrides { cluster: Some("c".to_owned()), ..ConfigOverrides::default() };
+            let chosen = resolve(&yaml::parse_single(&text).unwrap(), None, &overrides).unwrap();
+            assert_eq!(chosen.trust, ServerTrust::System, "{text}");
         }
     }
 }

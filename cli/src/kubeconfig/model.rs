@@ -1,12 +1,12 @@
-//! The parts of a kubeconfig that we read. What we do not know is left to those who do; `null` means nothing, as Go writes it.
+//! The kubeconfig fields that the CLI reads. Unknown fields are ignored, and `null`, which Go writes for empty values,
+//! means unset.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::yaml::or_default;
+use xebec_cli_input::yaml::or_default;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
@@ -43,7 +43,7 @@ pub(super) struct Cluster {
     pub(super) extensions: Vec<Extension>,
 }
 
-/// What a cluster has to say to programs; one is for plugins that log in.
+/// A named extension of a cluster; exec plugins use one for their configuration.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Extension {
@@ -69,7 +69,7 @@ pub(super) struct User {
     pub(super) token: Option<String>,
     #[serde(rename = "tokenFile")]
     pub(super) token_file: Option<PathBuf>,
-    pub(super) exec: Option<Plugin>,
+    pub(super) exec: Option<ExecConfig>,
     #[serde(rename = "as")]
     pub(super) act_as: Option<String>,
     pub(super) as_uid: Option<String>,
@@ -82,23 +82,23 @@ pub(super) struct User {
     pub(super) auth_provider: Option<Value>,
 }
 
-/// A key must not reach a log.
+/// Omits all fields, so that keys never appear in logs.
 impl std::fmt::Debug for User {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("User").finish_non_exhaustive()
     }
 }
 
-/// A program that knows how to log in.
+/// An exec credential plugin.
 #[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Plugin {
+pub(super) struct ExecConfig {
     pub(super) api_version: String,
     pub(super) command: PathBuf,
     #[serde(deserialize_with = "or_default")]
     pub(super) args: Vec<String>,
     #[serde(deserialize_with = "or_default")]
-    pub(super) env: Vec<Variable>,
+    pub(super) env: Vec<ExecEnvVar>,
     pub(super) install_hint: Option<String>,
     #[serde(deserialize_with = "or_default")]
     pub(super) provide_cluster_info: bool,
@@ -107,7 +107,7 @@ pub(super) struct Plugin {
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Variable {
+pub(super) struct ExecEnvVar {
     pub(super) name: String,
     #[serde(deserialize_with = "or_default")]
     pub(super) value: String,
@@ -144,28 +144,30 @@ impl Config {
         self.contexts.iter().find(|entry| entry.name == name).map(|entry| &entry.context)
     }
 
-    /// Lays `other` below: lookups take the first entry of a name, and what is empty says nothing.
+    /// Merges `other` with lower precedence: lookups return the first entry of a name, and an empty value counts as
+    /// unset.
     pub(super) fn merge(&mut self, other: Config) {
-        let own = self.current_context.take().filter(|name| !name.is_empty());
-        self.current_context = own.or(other.current_context);
+        let current = self.current_context.take().filter(|name| !name.is_empty());
+        self.current_context = current.or(other.current_context);
         self.clusters.extend(other.clusters);
         self.users.extend(other.users);
         self.contexts.extend(other.contexts);
     }
 
-    /// Paths in a kubeconfig are relative to it.
-    pub(super) fn make_absolute(&mut self, folder: &Path) {
+    /// Resolves relative paths against the kubeconfig's directory.
+    pub(super) fn make_absolute(&mut self, dir: &Path) {
         let clusters = self.clusters.iter_mut().map(|entry| &mut entry.cluster.certificate_authority);
         let users = self.users.iter_mut().map(|entry| &mut entry.user);
         let users = users.flat_map(User::paths);
         for path in clusters.flatten().chain(users).filter(|path| !path.as_os_str().is_empty()) {
-            *path = folder.join(&*path);
+            *path = dir.join(&*path);
         }
     }
 }
 
 impl User {
-    /// A plugin without a slash is looked for where programs are.
+    /// Returns the file paths of this user. A plugin command without a slash is excluded, because it is looked up in
+    /// `PATH`.
     fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let files = [&mut self.client_certificate, &mut self.client_key, &mut self.token_file];
         let plugin = self.exec.as_mut().map(|plugin| &mut plugin.command);

@@ -1,4 +1,4 @@
-//! Which proxy a connection takes: the one that the kubeconfig names, else the environment's, as kubectl chooses.
+//! Selects the proxy for a connection as kubectl does: the kubeconfig's, or else the environment's.
 
 use std::net::IpAddr;
 
@@ -12,35 +12,39 @@ pub(super) fn choose(
     endpoint: &Endpoint,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<Proxy>, ProxyError> {
-    let either = |name: &str| variable(name).or_else(|| variable(&name.to_lowercase()));
+    let lookup_any_case = |name: &str| variable(name).or_else(|| variable(&name.to_lowercase()));
     let wanted = match named.filter(|url| !url.is_empty()) {
         Some(url) => Some(url.to_owned()),
-        None if is_near(endpoint, &either("NO_PROXY").unwrap_or_default()) => None,
-        None => either("HTTPS_PROXY"),
+        None if bypasses_proxy(endpoint, &lookup_any_case("NO_PROXY").unwrap_or_default()) => None,
+        None => lookup_any_case("HTTPS_PROXY"),
     };
     wanted.map(|url| url.parse()).transpose()
 }
 
-/// This machine itself, and what `NO_PROXY` names: hosts with those below them, addresses, networks, or `*`.
-fn is_near(endpoint: &Endpoint, no_proxy: &str) -> bool {
+/// Whether the endpoint is loopback or matches `NO_PROXY`: a domain with its subdomains, an IP address, a CIDR, or `*`.
+fn bypasses_proxy(endpoint: &Endpoint, no_proxy: &str) -> bool {
     let host = endpoint.host().to_lowercase();
     let address: Option<IpAddr> = host.parse().ok();
-    let own = host == "localhost" || address.is_some_and(|address| address.is_loopback());
-    own || no_proxy.split(',').map(str::trim).filter(|entry| !entry.is_empty()).any(|entry| {
-        let network = entry.parse::<IpNetwork>().ok().zip(address);
-        network.map_or_else(|| names(entry, &host, endpoint.port()), |(network, address)| network.contains(address))
-    })
+    let is_loopback = host == "localhost" || address.is_some_and(|address| address.is_loopback());
+    is_loopback
+        || no_proxy.split(',').map(str::trim).filter(|entry| !entry.is_empty()).any(|entry| {
+            let network = entry.parse::<IpNetwork>().ok().zip(address);
+            network.map_or_else(
+                || matches_entry(entry, &host, endpoint.port()),
+                |(network, address)| network.contains(address),
+            )
+        })
 }
 
-fn names(entry: &str, host: &str, port: u16) -> bool {
+fn matches_entry(entry: &str, host: &str, port: u16) -> bool {
     let entry = entry.to_lowercase();
-    let (entry, own_port) = match entry.rsplit_once(':') {
+    let (entry, port_matches) = match entry.rsplit_once(':') {
         Some((name, digits)) if !name.contains(':') => (name, digits.parse() == Ok(port)),
         _ => (entry.as_str(), true),
     };
-    let below = entry.trim_start_matches('*').trim_start_matches('.');
-    let is_below = host.strip_suffix(below).is_some_and(|rest| rest.ends_with('.'));
-    own_port && (entry == "*" || entry == host || is_below)
+    let domain = entry.trim_start_matches('*').trim_start_matches('.');
+    let is_subdomain = host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'));
+    port_matches && (entry == "*" || entry == host || is_subdomain)
 }
 
 #[cfg(test)]
@@ -53,19 +57,19 @@ mod tests {
             "NO_PROXY" => Some(no_proxy.to_owned()),
             _ => None,
         };
-        let chosen = choose(named, &Endpoint::new(host, 443), variable).expect("good proxies");
-        assert_eq!(chosen.map(|proxy| proxy.to_string()).as_deref(), expected, "{host} without {no_proxy:?}");
+        let chosen = choose(named, &Endpoint::new(host, 443), variable).expect("a valid proxy");
+        assert_eq!(chosen.map(|proxy| proxy.to_string()).as_deref(), expected, "{host} with NO_PROXY={no_proxy:?}");
     }
 
     #[test]
-    fn the_kubeconfigs_proxy_wins_over_the_environments() {
+    fn kubeconfig_proxy_overrides_the_environment() {
         check(Some("socks5://other:1080"), "m1.example", "*", Some("socks5://other:1080"));
         check(Some(""), "m1.example", "", Some("http://proxy:3128"));
         check(None, "m1.example", "", Some("http://proxy:3128"));
     }
 
     #[test]
-    fn what_is_near_is_dialled_straight() {
+    fn loopback_and_no_proxy_hosts_bypass_the_proxy() {
         for (host, no_proxy) in [
             ("localhost", ""),
             ("127.0.0.1", ""),
@@ -86,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_proxy_is_refused() {
+    fn unsupported_proxy_scheme_is_rejected() {
         assert!(choose(Some("ftp://x"), &Endpoint::new("m1", 443), |_| None).is_err());
     }
 }

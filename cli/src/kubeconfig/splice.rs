@@ -1,11 +1,11 @@
-//! A changed kubeconfig as text: the parts that did not change stay as somebody wrote them, comments and all.
+//! Applies changes to the text of a kubeconfig, preserving the formatting and comments of unchanged parts.
 //!
-//! Parts are what stands below the keys at the left margin. Whoever uses this compares what comes out with what was wanted, so what is
-//! written in another way (`{clusters: …}` in one line, aliases between parts) only costs its comments.
+//! A part is a top-level key with its value. The caller verifies the result, so an unusual layout (`{clusters: …}` on
+//! one line, aliases between parts) only loses its comments.
 
 use serde_json::{Map, Value};
 
-/// The text for `new`, where `text` stood for `old`. `write` gives the lines of one key.
+/// Returns the text for `new`, given that `text` parses to `old`. `write` serializes one top-level key.
 pub(super) fn splice<E>(
     text: &str,
     old: &Map<String, Value>,
@@ -27,7 +27,7 @@ pub(super) fn splice<E>(
     Ok(out)
 }
 
-/// The last line of a file may lack its end.
+/// Appends `part`, adding the newline that the last line of a file may lack.
 fn push(out: &mut String, part: &str) {
     if !out.is_empty() && !out.ends_with('\n') {
         out.push('\n');
@@ -35,10 +35,10 @@ fn push(out: &mut String, part: &str) {
     out.push_str(part);
 }
 
-/// Every key at the left margin with all that is below it, and what stands before and between.
+/// Splits the text into top-level keys with their values, and the text before and between them.
 fn parts(text: &str) -> Vec<(Option<&str>, String)> {
     let mut parts: Vec<(Option<&str>, String)> = Vec::new();
-    // Comments belong to what follows, unless that is more of the same part.
+    // A comment belongs to the next part, unless the current part continues after it.
     let mut comments = String::new();
     for line in text.split_inclusive('\n') {
         if line.starts_with('#') || line.trim().is_empty() {
@@ -62,8 +62,8 @@ fn parts(text: &str) -> Vec<(Option<&str>, String)> {
 fn key(line: &str) -> Option<&str> {
     let (key, rest) = line.split_once(':')?;
     let is_value = rest.is_empty() || rest.starts_with([' ', '\t', '\r', '\n']);
-    let is_at_margin = key.starts_with(|letter: char| letter.is_alphabetic() || matches!(letter, '"' | '\''));
-    (is_value && is_at_margin).then(|| key.trim_matches(['"', '\'']))
+    let is_top_level = key.starts_with(|letter: char| letter.is_alphabetic() || matches!(letter, '"' | '\''));
+    (is_value && is_top_level).then(|| key.trim_matches(['"', '\'']))
 }
 
 #[cfg(test)]
@@ -86,7 +86,7 @@ current-context: home";
 
     fn check(change: impl Fn(&mut Map<String, Value>), expected: &str) {
         let old = json!({"apiVersion": "v1", "contexts": [1], "users": [1], "current-context": "home"});
-        let old = old.as_object().cloned().expect("an object");
+        let old = old.as_object().cloned().unwrap();
         let mut new = old.clone();
         change(&mut new);
         let write = |key: &str, value: &Value| Ok::<_, ()>(format!("{key}: {value}\n"));
@@ -94,14 +94,14 @@ current-context: home";
     }
 
     #[test]
-    fn what_stays_the_same_is_not_touched() {
+    fn unchanged_parts_are_preserved() {
         check(|_| {}, TEXT);
         let switched = TEXT.replace("current-context: home", "current-context: \"away\"\n");
         check(|new| drop(new.insert("current-context".to_owned(), json!("away"))), &switched);
     }
 
     #[test]
-    fn a_part_is_replaced_with_all_that_is_in_it() {
+    fn changed_part_is_replaced_with_its_inner_comments() {
         let expected = "\
 # At home.
 apiVersion: v1
@@ -115,8 +115,11 @@ current-context: home";
     }
 
     #[test]
-    fn what_is_new_comes_last_and_what_is_gone_goes() {
+    fn new_keys_are_appended_and_removed_keys_are_dropped() {
         check(|new| drop(new.insert("kind".to_owned(), json!("Config"))), &format!("{TEXT}\nkind: \"Config\"\n"));
-        check(|new| drop(new.remove("current-context")), TEXT.strip_suffix("current-context: home").expect("its end"));
+        check(
+            |new| drop(new.remove("current-context")),
+            TEXT.strip_suffix("current-context: home").expect("the last line"),
+        );
     }
 }

@@ -1,127 +1,115 @@
-//! kubectl's preferences, `~/.kube/kuberc`: other names of commands, other defaults of their flags, and which programs may log in.
+//! kubectl's preferences file, `~/.kube/kuberc`: command aliases, flag defaults and the credential plugin policy.
 //!
-//! They are worked into the words of the line before anything else reads them.
+//! Aliases and defaults are applied to the command line before it is parsed.
 
-mod line;
 mod model;
+mod rewrite;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Command;
-use xebec_api::yaml::{self, Reader, YamlError};
+use model::{PluginPolicy, Preferences};
+use xebec_cli_input::{executables, text};
+use xebec_model::encoding::yaml::{self, Reader, YamlError};
 
-use crate::{print, programs, text};
-use model::{Policy, Preferences};
+use crate::print;
 
-/// Why preferences cannot be had, or not be followed.
+/// An error in loading or applying preferences.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KubercError {
-    /// Both a file and none.
-    #[error("--kuberc names preferences, and KUBERC=off wants none")]
+    #[error("--kuberc cannot be used together with KUBERC=off")]
     Off,
-    /// The file.
     #[error("cannot read {}", path.display())]
     Read {
-        /// Which.
         path: PathBuf,
         #[source]
         source: std::io::Error,
     },
-    /// It is not YAML.
-    #[error("{} holds no preferences: {reason}", path.display())]
+    /// The file is not valid YAML.
+    #[error("{} is not a valid kuberc file: {reason}", path.display())]
     Parse {
-        /// The file.
         path: PathBuf,
-        /// With line and column.
+        /// Includes the line and column.
         reason: YamlError,
     },
-    /// It says what cannot be.
+    /// The content is invalid.
     #[error("{}: {problem}", path.display())]
-    Refused {
-        /// The file.
-        path: PathBuf,
-        /// What, and why.
-        problem: String,
-    },
-    /// A name stands for a command that there is not.
-    #[error("the alias {alias:?} of kuberc stands for {command:?}, which is no command")]
-    Command {
-        /// What was typed.
-        alias: String,
-        /// What it stands for.
-        command: String,
-    },
-    /// A default of a flag that there is not.
-    #[error("kuberc gives {command:?} a default for --{flag}, which it does not have")]
+    Invalid { path: PathBuf, problem: String },
+    /// An alias refers to an unknown command.
+    #[error("the kuberc alias {alias:?} refers to the unknown command {command:?}")]
+    Command { alias: String, command: String },
+    /// A default refers to an unknown flag.
+    #[error("kuberc sets a default for --{flag}, but {command:?} has no such flag")]
     Flag {
-        /// The command, or the alias.
+        /// The command or alias.
         command: String,
-        /// Without dashes.
+        /// The flag name, without dashes.
         flag: String,
     },
-    /// Who writes preferences does not decide that.
-    #[error("kuberc cannot say {0}, by which programs of this machine run: type it")]
-    Typed(String),
-    /// A program that must not be run.
-    #[error("credentialPluginPolicy of kuberc does not let {} log in", .0.display())]
-    Program(PathBuf),
+    /// Preferences set a flag that is only allowed on the command line.
+    #[error("kuberc cannot set {0} because it runs local executables: pass it on the command line")]
+    CommandLineOnly(String),
+    /// The policy forbids this credential plugin.
+    #[error("the credentialPluginPolicy in kuberc does not allow the plugin {}", .0.display())]
+    PluginForbidden(PathBuf),
 }
 
-/// The line as preferences have it.
+/// Applies aliases and flag defaults to the command line.
 pub(crate) fn apply(root: &Command, words: Vec<OsString>) -> Result<Vec<OsString>, KubercError> {
-    let named = line::named(root, &words);
+    let named = rewrite::kuberc_flag(root, &words);
     match load(named.as_deref(), print::note)? {
-        Some(preferences) => line::apply(root, &preferences, words, print::note),
+        Some(preferences) => rewrite::apply(root, &preferences, words, print::note),
         None => Ok(words),
     }
 }
 
-/// The file of a program that logs somebody in, if preferences have nothing against it. `flag` is what `--kuberc` says.
-pub(crate) fn permitted(flag: Option<&Path>, program: &Path) -> Result<PathBuf, KubercError> {
-    // A file that is not understood may be one that forbids it.
-    let preferences = present(flag)?.map(|(path, _)| read(&path)).transpose()?.flatten();
+/// Returns the path of a credential plugin if the policy allows it. `flag` is the value of `--kuberc`.
+pub(crate) fn permitted(flag: Option<&Path>, plugin: &Path) -> Result<PathBuf, KubercError> {
+    // Fail on an invalid file: it may have been meant to forbid the plugin.
+    let preferences = existing_file(flag)?.map(|(path, _)| read(&path)).transpose()?.flatten();
     let policy = preferences.map(|preferences| preferences.policy).unwrap_or_default();
-    chosen(&policy, program, &programs::folders()).ok_or_else(|| KubercError::Program(program.to_owned()))
+    allowed_path(&policy, plugin, &executables::search_dirs())
+        .ok_or_else(|| KubercError::PluginForbidden(plugin.to_owned()))
 }
 
-/// What runs is the very file that was looked at.
-fn chosen(policy: &Policy, program: &Path, folders: &[PathBuf]) -> Option<PathBuf> {
+/// Applies the policy. With an allowlist, returns the resolved path, so that the checked file is the one that runs.
+fn allowed_path(policy: &PluginPolicy, plugin: &Path, dirs: &[PathBuf]) -> Option<PathBuf> {
     let allowed = match policy {
-        Policy::All => return Some(program.to_owned()),
-        Policy::None => return None,
-        Policy::Only(allowed) => allowed,
+        PluginPolicy::All => return Some(plugin.to_owned()),
+        PluginPolicy::None => return None,
+        PluginPolicy::Only(allowed) => allowed,
     };
-    let found = programs::find(program, folders)?;
-    let is_meant = |name: &PathBuf| programs::find(name, folders).is_some_and(|path| path == found);
-    allowed.iter().any(is_meant).then_some(found)
+    let found = executables::find(plugin, dirs)?;
+    let is_same_file = |name: &PathBuf| executables::find(name, dirs).is_some_and(|path| path == found);
+    allowed.iter().any(is_same_file).then_some(found)
 }
 
-/// `None`: there are none, or nobody wants them. What is wrong with a file that nobody has named is only told.
-fn load(flag: Option<&Path>, tell: fn(&str)) -> Result<Option<Preferences>, KubercError> {
-    let Some((path, is_named)) = present(flag)? else { return Ok(None) };
+/// Returns `None` if there are no preferences or they are disabled. An error in the default file is only a warning.
+fn load(flag: Option<&Path>, warn: fn(&str)) -> Result<Option<Preferences>, KubercError> {
+    let Some((path, is_explicit)) = existing_file(flag)? else { return Ok(None) };
     match read(&path) {
         Ok(found) => {
             for field in found.iter().flat_map(Preferences::unknown) {
-                tell(&format!("Warning: {field:?} in {} is not understood", path.display()));
+                warn(&format!("Warning: unknown field {field:?} in {}", path.display()));
             }
             Ok(found)
         }
-        Err(error) if !is_named => {
-            tell(&format!("Warning: preferences are not followed: {:#}", anyhow::Error::from(error)));
+        Err(error) if !is_explicit => {
+            warn(&format!("Warning: ignoring kuberc: {:#}", anyhow::Error::from(error)));
             Ok(None)
         }
         Err(error) => Err(error),
     }
 }
 
-/// The file, and whether somebody has named it. Nobody needs to have one.
-fn present(flag: Option<&Path>) -> Result<Option<(PathBuf, bool)>, KubercError> {
+/// Returns the file and whether it was named explicitly. The default file is optional.
+fn existing_file(flag: Option<&Path>) -> Result<Option<(PathBuf, bool)>, KubercError> {
     let found = locate(flag, |name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
-    Ok(found.filter(|(path, is_named)| *is_named || path.exists()))
+    Ok(found.filter(|(path, is_explicit)| *is_explicit || path.exists()))
 }
 
-/// Where the file should be, and whether somebody has named it.
+/// Returns the expected path of the file and whether it was named explicitly.
 fn locate(
     flag: Option<&Path>,
     variable: impl Fn(&str) -> Option<OsString>,
@@ -139,18 +127,19 @@ fn locate(
     }
 }
 
-/// The first document that is of a version that we know; `None`: there is no document.
+/// Returns the first document of a supported version, or `None` if the file has no documents.
 fn read(path: &Path) -> Result<Option<Preferences>, KubercError> {
     let text = text::read(path).map_err(|source| KubercError::Read { path: path.to_owned(), source })?;
     let parsed = yaml::documents(&text, Reader::Command);
     let documents = parsed.map_err(|reason| KubercError::Parse { path: path.to_owned(), reason })?;
-    model::first(documents).map_err(|problem| KubercError::Refused { path: path.to_owned(), problem })
+    model::parse_first(documents).map_err(|problem| KubercError::Invalid { path: path.to_owned(), problem })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
 
     fn located(flag: Option<&str>, variables: &[(&str, &str)]) -> Option<Option<(PathBuf, bool)>> {
         let variable =
@@ -159,45 +148,45 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_where_kubectl_has_it() {
+    fn file_is_located_like_kubectl() {
         let home = ("HOME", "/h/jane");
-        let at = |path: &str, is_named| Some(Some((PathBuf::from(path), is_named)));
-        assert_eq!(located(None, &[home]), at("/h/jane/.kube/kuberc", false));
-        assert_eq!(located(None, &[home, ("KUBERC", "/a")]), at("/a", true));
-        assert_eq!(located(Some("/b"), &[home, ("KUBERC", "/a")]), at("/b", true));
+        let found_at = |path: &str, is_explicit| Some(Some((PathBuf::from(path), is_explicit)));
+        assert_eq!(located(None, &[home]), found_at("/h/jane/.kube/kuberc", false));
+        assert_eq!(located(None, &[home, ("KUBERC", "/a")]), found_at("/a", true));
+        assert_eq!(located(Some("/b"), &[home, ("KUBERC", "/a")]), found_at("/b", true));
         assert_eq!(located(None, &[home, ("KUBERC", "off")]), Some(None));
         assert_eq!(located(None, &[home, ("KUBECTL_KUBERC", "False")]), Some(None));
-        assert_eq!(located(Some("/b"), &[home, ("KUBERC", "off")]), None, "which of both?");
+        assert_eq!(located(Some("/b"), &[home, ("KUBERC", "off")]), None, "--kuberc conflicts with KUBERC=off");
     }
 
     #[test]
-    fn a_file_that_is_named_must_be_good() {
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        assert!(load(Some(file.path()), |_| ()).expect("an empty one").is_none());
-        std::fs::write(file.path(), "kind: Preference\n").expect("written");
-        let refused = load(Some(file.path()), |_| ()).expect_err("no version").to_string();
-        assert!(refused.contains("v1beta1"), "{refused}");
+    fn explicitly_named_file_must_be_valid() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(load(Some(file.path()), |_| ()).expect("an empty file is valid").is_none());
+        std::fs::write(file.path(), "kind: Preference\n").unwrap();
+        let error = load(Some(file.path()), |_| ()).expect_err("no version").to_string();
+        assert!(error.contains("v1beta1"), "{error}");
         assert!(load(Some(Path::new("/no/such")), |_| ()).is_err());
     }
 
     #[test]
-    fn only_programs_that_are_allowed_log_in() {
-        let folders = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
-        for folder in &folders {
-            let path = folder.path().join("login");
-            std::fs::write(&path, "").expect("written");
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("set");
+    fn policy_allows_only_listed_plugins() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+        for dir in &dirs {
+            let path = dir.path().join("login");
+            std::fs::write(&path, "").unwrap();
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         }
-        let [first, other] = folders.each_ref().map(|folder| folder.path().join("login"));
-        let folders = folders.each_ref().map(|folder| folder.path().to_owned());
-        let chosen = |policy: &Policy, program: &Path| chosen(policy, program, &folders);
+        let [first, other] = dirs.each_ref().map(|dir| dir.path().join("login"));
+        let dirs = dirs.each_ref().map(|dir| dir.path().to_owned());
+        let allowed_path = |policy: &PluginPolicy, plugin: &Path| allowed_path(policy, plugin, &dirs);
         let login = Path::new("login");
-        assert_eq!(chosen(&Policy::All, login).as_deref(), Some(login));
-        assert_eq!(chosen(&Policy::None, login), None);
+        assert_eq!(allowed_path(&PluginPolicy::All, login).as_deref(), Some(login));
+        assert_eq!(allowed_path(&PluginPolicy::None, login), None);
         for name in [login, first.as_path()] {
-            let only = Policy::Only(vec![name.to_owned()]);
-            assert_eq!(chosen(&only, login).as_ref(), Some(&first), "it is the first of that name");
-            assert_eq!(chosen(&only, &other), None, "another program has the same name");
+            let only = PluginPolicy::Only(vec![name.to_owned()]);
+            assert_eq!(allowed_path(&only, login).as_ref(), Some(&first), "the first match in PATH is used");
+            assert_eq!(allowed_path(&only, &other), None, "another executable with the same name is not allowed");
         }
     }
 }

@@ -1,42 +1,43 @@
-//! Manifests that a web server has.
+//! Downloads manifests over HTTP or HTTPS.
 
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use reqwest::{Client, Response, Url};
-use xebec_control_plane::outbound::tls::Trust;
-use xebec_control_plane::outbound::web::{self, is_here};
+use xebec_apiserver::outbound::tls::Trust;
+use xebec_apiserver::outbound::web;
+use xebec_apiserver::outbound::web::is_loopback;
+use xebec_cli_input::text;
 
-use crate::text;
+/// Timeout for the whole response.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// For the whole answer.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// The address that somebody has given in place of a file.
-pub(super) fn of(path: &Path) -> Option<&str> {
+/// Returns the URL if `path` is one.
+pub(super) fn as_url(path: &Path) -> Option<&str> {
     path.to_str().filter(|text| text.starts_with("https://") || text.starts_with("http://"))
 }
 
-/// The text behind an address. Blocking.
+/// Downloads a URL as text. Blocking.
 pub(super) fn read(url: &str) -> io::Result<String> {
     let url = Url::parse(url).map_err(io::Error::other)?;
-    // Whoever calls may be within a runtime, where nobody can wait for another one.
+    // The caller may be inside a runtime, where blocking on another runtime is not allowed.
     let reading = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(fetch(url))
     });
-    let bytes = reading.join().unwrap_or_else(|_| Err(io::Error::other("it could not be read by a fault of ours")))?;
+    let bytes =
+        reading.join().unwrap_or_else(|_| Err(io::Error::other("internal error: the download thread panicked")))?;
     text::read_from(bytes.as_slice())
 }
 
 async fn fetch(url: Url) -> io::Result<Vec<u8>> {
     let client = client(&url)?;
-    let answer = client.get(url).send().await.and_then(Response::error_for_status);
-    let (mut answer, mut bytes) = (answer.map_err(io::Error::other)?, Vec::new());
-    // What is too large is refused by who reads it.
-    while bytes.len() as u64 <= text::LARGEST
-        && let Some(chunk) = answer.chunk().await.map_err(io::Error::other)?
+    let response = client.get(url).send().await.and_then(Response::error_for_status);
+    let (mut response, mut bytes) = (response.map_err(io::Error::other)?, Vec::new());
+    // Stop just past the limit; `text::read_from` then rejects the oversized body.
+    while bytes.len() as u64 <= text::MAX_TEXT_SIZE
+        && let Some(chunk) = response.chunk().await.map_err(io::Error::other)?
     {
         bytes.extend_from_slice(&chunk);
     }
@@ -44,9 +45,9 @@ async fn fetch(url: Url) -> io::Result<Vec<u8>> {
 }
 
 fn client(url: &Url) -> io::Result<Client> {
-    let builder = web::client(&Trust::System, is_here(url)).map_err(io::Error::other)?;
-    // Who asks for HTTPS is not led to less.
-    builder.https_only(url.scheme() == "https").timeout(PATIENCE).build().map_err(io::Error::other)
+    let builder = web::client(&Trust::System, is_loopback(url)).map_err(io::Error::other)?;
+    // Never follow a redirect from HTTPS to HTTP.
+    builder.https_only(url.scheme() == "https").timeout(DOWNLOAD_TIMEOUT).build().map_err(io::Error::other)
 }
 
 #[cfg(test)]
@@ -56,24 +57,24 @@ mod tests {
 
     use super::*;
 
-    /// What comes of it when a server answers so.
-    fn check(answer: &'static str) -> Result<String, String> {
+    /// Returns the result of reading from a server that sends this response.
+    fn check(response: &'static str) -> Result<String, String> {
         let server = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let url = format!("http://{}/a.yaml", server.local_addr().expect("it has one"));
+        let url = format!("http://{}/a.yaml", server.local_addr().expect("a local address"));
         let serving = std::thread::spawn(move || {
-            let (mut client, _) = server.accept().expect("it is asked");
+            let (mut client, _) = server.accept().expect("the client connects");
             let mut request = [0; 1024];
-            let length = client.read(&mut request).expect("a request");
-            client.write_all(answer.as_bytes()).expect("it reads");
+            let length = client.read(&mut request).unwrap();
+            client.write_all(response.as_bytes()).expect("the response is sent");
             String::from_utf8_lossy(&request[..length]).into_owned()
         });
         let read = read(&url).map_err(|error| error.to_string());
-        assert!(serving.join().expect("it has served").starts_with("GET /a.yaml HTTP/1.1\r\n"));
+        assert!(serving.join().expect("the server thread finishes").starts_with("GET /a.yaml HTTP/1.1\r\n"));
         read
     }
 
     #[test]
-    fn a_file_of_a_web_server_is_read_and_a_refusal_told() {
+    fn downloads_a_file_and_reports_http_errors() {
         let good = check("HTTP/1.1 200 OK\r\ncontent-length: 7\r\nconnection: close\r\n\r\nkind: A");
         assert_eq!(good.as_deref(), Ok("kind: A"));
         let missing = check("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
@@ -81,10 +82,10 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_told_from_files() {
-        assert_eq!(of(Path::new("https://example.org/a.yaml")), Some("https://example.org/a.yaml"));
-        assert_eq!(of(Path::new("https.yaml")), None);
-        let is_local = |text: &str| is_here(&Url::parse(text).expect(text));
+    fn urls_are_distinguished_from_files() {
+        assert_eq!(as_url(Path::new("https://example.org/a.yaml")), Some("https://example.org/a.yaml"));
+        assert_eq!(as_url(Path::new("https.yaml")), None);
+        let is_local = |text: &str| is_loopback(&Url::parse(text).expect(text));
         assert!(is_local("http://localhost:8000/") && is_local("http://[::1]/") && !is_local("http://10.0.0.1/"));
     }
 }

@@ -1,21 +1,20 @@
-//! Columns that the server does not make: of labels, and of one's own.
+//! Client-side columns: label columns and custom columns.
 
 use serde_json::{Value, json};
 
 use super::Table;
 use crate::args::Column;
-use crate::jsonpath;
 
 const NONE: &str = "<none>";
 
-/// Appends a column for each label to a server's table, called by the label's last part.
-pub(crate) fn label(served: &mut Value, labels: &[String]) {
+/// Appends a column for each label to a server-side table, named after the label's last segment.
+pub(crate) fn label(server_table: &mut Value, labels: &[String]) {
     for label in labels {
         let name = label.rsplit('/').next().unwrap_or(label);
-        if let Some(definitions) = served["columnDefinitions"].as_array_mut() {
+        if let Some(definitions) = server_table["columnDefinitions"].as_array_mut() {
             definitions.push(json!({ "name": name, "priority": 0 }));
         }
-        for row in served["rows"].as_array_mut().into_iter().flatten() {
+        for row in server_table["rows"].as_array_mut().into_iter().flatten() {
             let value = row["object"]["metadata"]["labels"][label].as_str().unwrap_or(NONE).to_owned();
             if let Some(cells) = row["cells"].as_array_mut() {
                 cells.push(Value::String(value));
@@ -24,7 +23,7 @@ pub(crate) fn label(served: &mut Value, labels: &[String]) {
     }
 }
 
-/// `-o custom-columns`
+/// Builds the table for `-o custom-columns`.
 pub(crate) fn columns(columns: &[Column], items: &[Value]) -> Table {
     let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
     let mut table = Table::new(&names);
@@ -34,21 +33,23 @@ pub(crate) fn columns(columns: &[Column], items: &[Value]) -> Table {
     table
 }
 
-fn cell(path: &jsonpath::Path, item: &Value) -> String {
-    let found = path.find(item).into_iter().filter(|value| !value.is_null()).map(jsonpath::print).collect::<Vec<_>>();
+fn cell(path: &xebec_jsonpath::Path, item: &Value) -> String {
+    let found =
+        path.find(item).into_iter().filter(|value| !value.is_null()).map(xebec_jsonpath::print).collect::<Vec<_>>();
     if found.is_empty() { NONE.to_owned() } else { found.join(",") }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use expect_test::expect;
 
+    use super::*;
+
     #[test]
-    fn columns_of_ones_own_say_when_there_is_nothing() {
+    fn custom_columns_show_none_for_missing_values() {
         let column = |name: &str, path: &str| Column { name: name.to_owned(), path: path.parse().expect(path) };
         let items = [json!({"a": "x", "list": [1, 2]}), json!({"a": "longer"})];
-        let text = columns(&[column("A", ".a"), column("LIST", ".list[*]")], &items).drain(true);
+        let text = columns(&[column("A", ".a"), column("LIST", ".list[*]")], &items).render_with_header();
         expect![[r#"
             A        LIST
             x        1,2
@@ -59,12 +60,15 @@ mod tests {
 
     #[test]
     fn labels_become_columns() {
-        let mut served = json!({"columnDefinitions": [{"name": "Name"}], "rows": [
+        let mut server_table = json!({"columnDefinitions": [{"name": "Name"}], "rows": [
             {"cells": ["a"], "object": {"metadata": {"labels": {"example.org/tier": "front"}}}},
             {"cells": ["b"], "object": {"metadata": {}}},
         ]});
-        label(&mut served, &["example.org/tier".to_owned()]);
-        assert_eq!(served["columnDefinitions"][1]["name"], "tier");
-        assert_eq!((&served["rows"][0]["cells"][1], &served["rows"][1]["cells"][1]), (&json!("front"), &json!(NONE)));
+        label(&mut server_table, &["example.org/tier".to_owned()]);
+        assert_eq!(server_table["columnDefinitions"][1]["name"], "tier");
+        assert_eq!(
+            (&server_table["rows"][0]["cells"][1], &server_table["rows"][1]["cells"][1]),
+            (&json!("front"), &json!(NONE))
+        );
     }
 }

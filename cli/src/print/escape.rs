@@ -1,19 +1,19 @@
-//! What others wrote must not drive the reader's terminal.
+//! Escapes untrusted text, so that it cannot control the user's terminal.
 
 use std::borrow::Cow;
 
-/// Control characters as Rust writes them; line ends stay.
+/// Escapes control characters in Rust syntax, except newlines.
 pub(crate) fn escape(text: &str) -> Cow<'_, str> {
-    escape_but(text, |letter| letter == '\n')
+    escape_except(text, |letter| letter == '\n')
 }
 
-/// For one cell of a table: line ends too.
+/// Like `escape`, but also escapes newlines, for a table cell.
 pub(super) fn escape_cell(text: &str) -> Cow<'_, str> {
-    escape_but(text, |_| false)
+    escape_except(text, |_| false)
 }
 
-fn escape_but(text: &str, kept: impl Fn(char) -> bool) -> Cow<'_, str> {
-    let escaped = |letter: char| is_dangerous(letter) && !kept(letter);
+fn escape_except(text: &str, is_allowed: impl Fn(char) -> bool) -> Cow<'_, str> {
+    let escaped = |letter: char| is_dangerous(letter) && !is_allowed(letter);
     if !text.contains(escaped) {
         return Cow::Borrowed(text);
     }
@@ -21,7 +21,7 @@ fn escape_but(text: &str, kept: impl Fn(char) -> bool) -> Cow<'_, str> {
     Cow::Owned(text.chars().map(write).collect())
 }
 
-/// Control characters, and those that turn the direction of what follows.
+/// Whether this is a control character or a bidirectional text control.
 fn is_dangerous(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_are_shown_not_obeyed() {
+    fn control_characters_are_escaped() {
         assert_eq!(escape_cell("a\u{1b}[2Jb\n\u{202e}c"), "a\\u{1b}[2Jb\\n\\u{202e}c");
         assert_eq!(escape("two\nlines\t"), "two\nlines\\t");
         assert_eq!(escape("Größe ✓"), "Größe ✓");

@@ -1,22 +1,23 @@
-//! Objects in the form that somebody has asked for.
+//! Renders objects in the format that `-o` selects.
 
 use anyhow::{Context, Result};
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{PrettyFormatter, Serializer};
-use xebec_go_template::Settings;
+use xebec_go_template::RenderOptions;
 
-use super::{columns, document, escape, hide_managed_fields, own_name};
-use crate::args::{Format, Output, Printing};
+use super::{columns, document, escape, hide_managed_fields, qualified_name_of};
+use crate::args::{Format, Output, PrintOptions};
 
-/// Of one template: more than an honest one needs for all pods of a large cluster. They make at most a gigabyte.
-const STEPS: u64 = 100_000_000;
+/// Step limit of a Go template: more than a reasonable template needs for all pods of a large cluster. It bounds the
+/// output to a gigabyte.
+const MAX_TEMPLATE_STEPS: u64 = 100_000_000;
 
-/// The text, if it is to be another than a sentence or the command's own table.
-pub(crate) fn formatted(value: &Value, printing: &Printing) -> Result<Option<String>> {
+/// Returns the rendered text, or `None` if the command should print its default message or table.
+pub(crate) fn formatted(value: &Value, printing: &PrintOptions) -> Result<Option<String>> {
     let Some(format) = &printing.format else { return Ok(None) };
     let mut value = value.clone();
-    if !printing.shows_managers {
+    if !printing.show_managed_fields {
         hide_managed_fields(&mut value);
         value.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten().for_each(hide_managed_fields);
     }
@@ -24,21 +25,21 @@ pub(crate) fn formatted(value: &Value, printing: &Printing) -> Result<Option<Str
     Ok(Some(match format {
         Format::Plain(Output::Table | Output::Wide) => return Ok(None),
         Format::Plain(Output::Name) => {
-            escape(&items.iter().map(|item| own_name(item) + "\n").collect::<String>()).into_owned()
+            escape(&items.iter().map(|item| qualified_name_of(item) + "\n").collect::<String>()).into_owned()
         }
         Format::Plain(output) => document(&value, *output)?,
-        Format::JsonPath(template) if printing.allows_missing => template.render(&value),
-        Format::JsonPath(template) => template.render_all(&value).context("error executing jsonpath")?,
+        Format::JsonPath(template) if printing.allow_missing_keys => template.render(&value),
+        Format::JsonPath(template) => template.render_strict(&value).context("error executing jsonpath")?,
         Format::JsonPathAsJson(template) => template.lists(&value).iter().map(indented).collect::<Result<_>>()?,
         Format::Go(template) => {
-            let settings = Settings { allows_missing: printing.allows_missing, steps: STEPS };
+            let settings = RenderOptions { allows_missing: printing.allow_missing_keys, steps: MAX_TEMPLATE_STEPS };
             template.render(&value, settings).context("error executing template")?
         }
-        Format::Columns(wanted) => columns(wanted, items).drain(true),
+        Format::Columns(wanted) => columns(wanted, items).render_with_header(),
     }))
 }
 
-/// JSON as kubectl indents it here.
+/// Formats JSON with four-space indentation, as kubectl does here.
 fn indented(value: &Value) -> Result<String> {
     let mut text = Vec::new();
     value.serialize(&mut Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"    ")))?;
@@ -47,34 +48,35 @@ fn indented(value: &Value) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
 
-    fn shown(format: &str, allows_missing: bool) -> Result<Option<String>, String> {
+    use super::*;
+
+    fn render(format: &str, allows_missing: bool) -> Result<Option<String>, String> {
         let object =
             json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "managedFields": [1]}});
         let format = Some(format.parse().expect(format));
-        let printing = Printing { format, allows_missing, ..Printing::default() };
+        let printing = PrintOptions { format, allow_missing_keys: allows_missing, ..PrintOptions::default() };
         formatted(&object, &printing).map_err(|error| format!("{error:#}"))
     }
 
     #[test]
-    fn an_object_is_shown_in_every_form() {
+    fn object_renders_in_every_format() {
         let check =
-            |format: &str, expected: &str| assert_eq!(shown(format, true), Ok(Some(expected.to_owned())), "{format}");
+            |format: &str, expected: &str| assert_eq!(render(format, true), Ok(Some(expected.to_owned())), "{format}");
         check("name", "deployment.apps/web\n");
         check("jsonpath={.metadata.name}", "web");
         check("jsonpath-as-json={.metadata}", "[\n    {\n        \"name\": \"web\"\n    }\n]\n");
         check(r#"go-template={{.metadata.name}}{{"\n"}}"#, "web\n");
         check("custom-columns=A:.kind", "A\nDeployment\n");
-        assert_eq!(shown("wide", true), Ok(None));
+        assert_eq!(render("wide", true), Ok(None));
     }
 
     #[test]
-    fn what_is_not_there_is_named_on_request() {
+    fn missing_key_is_an_error_when_not_allowed() {
         for format in ["jsonpath={.nope}", "go-template={{.nope}}"] {
-            assert!(shown(format, true).is_ok());
-            assert!(shown(format, false).expect_err(format).contains("nope"), "{format}");
+            assert!(render(format, true).is_ok());
+            assert!(render(format, false).expect_err(format).contains("nope"), "{format}");
         }
     }
 }

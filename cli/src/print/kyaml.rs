@@ -1,13 +1,14 @@
-//! KYAML: YAML in braces and brackets, in which every text is quoted, so that neither space nor a word such as `no` can change its meaning.
+//! KYAML: flow-style YAML with every string quoted, so that neither whitespace nor a word such as `no` can change its
+//! meaning.
 
 use std::fmt::Write;
 
 use serde_json::Value;
 
-/// Words that other readers take for something else than a text.
-const NO_KEYS: [&str; 11] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null", "nan", "inf"];
+/// Keys that must be quoted, because other parsers read them as non-strings.
+const AMBIGUOUS_KEYS: [&str; 11] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null", "nan", "inf"];
 
-/// A document of its own.
+/// Renders one YAML document.
 pub(super) fn document(value: &Value) -> String {
     let mut text = "---\n".to_owned();
     write(&mut text, value, 0);
@@ -32,7 +33,7 @@ fn write(text: &mut String, value: &Value, depth: usize) {
     }
 }
 
-/// Objects and lists stand side by side, all else in lines.
+/// Objects and lists are cuddled (`}, {`); scalars get one line each.
 fn list(text: &mut String, items: &[Value], depth: usize) {
     let is_cuddled = items.iter().all(|item| item.is_object() || item.is_array());
     text.push('[');
@@ -64,7 +65,7 @@ fn indent(depth: usize) -> String {
 fn key(name: &str) -> String {
     let is_plain = name.starts_with(|letter: char| letter.is_ascii_alphabetic() || letter == '_')
         && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter));
-    if is_plain && !NO_KEYS.contains(&name.to_lowercase().as_str()) {
+    if is_plain && !AMBIGUOUS_KEYS.contains(&name.to_lowercase().as_str()) {
         name.to_owned()
     } else {
         Value::from(name).to_string()
@@ -73,12 +74,13 @@ fn key(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use expect_test::expect;
     use serde_json::json;
 
+    use super::*;
+
     #[test]
-    fn a_document_is_written_as_kubectl_writes_it() {
+    fn output_matches_kubectl() {
         let object = json!({
             "kind": "Thing", "list": ["a", 1, null], "nested": [[1], []], "empty": {},
             "things": [{"name": "p"}, {}], "labels": {"a.b/c": "x\ny", "on": "no", "12": "z"},
@@ -107,6 +109,6 @@ mod tests {
             }
         "#]]
         .assert_eq(&document(&object));
-        assert_eq!(crate::yaml::one::<Value>(&document(&object)).expect("YAML"), object);
+        assert_eq!(xebec_cli_input::yaml::parse_single::<Value>(&document(&object)).unwrap(), object);
     }
 }

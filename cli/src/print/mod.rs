@@ -1,4 +1,4 @@
-//! Everything that goes to standard output, and what people are told beside it.
+//! All output of the CLI: results on standard output, messages on standard error.
 
 mod columns;
 mod escape;
@@ -11,7 +11,7 @@ mod table;
 pub(crate) use columns::{columns, label};
 pub(crate) use escape::escape;
 pub(crate) use formatted::formatted;
-pub(crate) use objects::{document, hide_managed_fields, name, own_name, qualified_name};
+pub(crate) use objects::{document, hide_managed_fields, name, qualified_name, qualified_name_of};
 pub(crate) use screen::Screen;
 pub(crate) use table::{ColumnOptions, Table};
 
@@ -19,17 +19,17 @@ use std::io::Write;
 
 use anyhow::Context;
 
-/// Writes all of it, or says why not.
+/// Writes `text` to standard output.
 pub(crate) fn out(text: &str) -> anyhow::Result<()> {
     raw(text.as_bytes())
 }
 
-/// A line of its own.
+/// Writes `text` and a newline to standard output.
 pub(crate) fn line(text: &str) -> anyhow::Result<()> {
     out(&format!("{text}\n"))
 }
 
-/// Bytes as they are: what containers write.
+/// Writes bytes unchanged, such as container output.
 pub(crate) fn raw(bytes: &[u8]) -> anyhow::Result<()> {
     let mut output = std::io::stdout().lock();
     output.write_all(bytes)?;
@@ -37,24 +37,24 @@ pub(crate) fn raw(bytes: &[u8]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// For a person at standard error. A daemon does not end with who reads its log.
+/// Writes a message to standard error. Errors are ignored, so that a daemon survives the exit of its log reader.
 pub(crate) fn note(text: &str) {
     let written = writeln!(std::io::stderr(), "{text}");
     written.unwrap_or_default();
 }
 
-/// Asks the person at the terminal, who agrees only by saying so.
-pub(crate) fn agreed(question: &str) -> anyhow::Result<bool> {
+/// Prompts for confirmation. Only "y" or "yes" counts as consent.
+pub(crate) fn confirm(question: &str) -> anyhow::Result<bool> {
     let mut output = std::io::stderr();
-    output.write_all(question.as_bytes()).and_then(|()| output.flush()).context("ask")?;
+    output.write_all(question.as_bytes()).and_then(|()| output.flush()).context("write the prompt")?;
     let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer).context("hear the answer")?;
+    std::io::stdin().read_line(&mut answer).context("read the answer")?;
     Ok(["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()))
 }
 
-/// Whether whoever read our output has gone, which is no failure of ours.
+/// Whether the reader of our output has exited, which is not a failure.
 pub(crate) fn is_closed_pipe(error: &anyhow::Error) -> bool {
-    // Not of its causes: a connection that breaks in the middle of a request is a broken pipe too.
+    // Do not search the causes: a connection that breaks during a request is a broken pipe too.
     error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
 }
 
@@ -63,11 +63,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_master_that_goes_away_is_no_reader_who_does() {
+    fn broken_api_connection_is_not_a_closed_output_pipe() {
         let broken = || std::io::Error::from(std::io::ErrorKind::BrokenPipe);
-        assert!(is_closed_pipe(&anyhow::Error::new(broken()).context("show it")));
+        assert!(is_closed_pipe(&anyhow::Error::new(broken()).context("print the output")));
         let request = anyhow::Error::new(tonic::Status::from_error(Box::new(broken())));
-        assert!(request.chain().any(|cause| cause.is::<std::io::Error>()), "it is among the causes");
+        assert!(request.chain().any(|cause| cause.is::<std::io::Error>()), "the I/O error is among the causes");
         assert!(!is_closed_pipe(&request));
     }
 }

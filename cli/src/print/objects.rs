@@ -1,4 +1,4 @@
-//! Objects as documents and as names.
+//! Formats objects as JSON, YAML or names.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use xebec_proto::v1::Kind;
 use super::kyaml;
 use crate::args::Output;
 
-/// JSON or YAML of any document; the other forms are not for documents.
+/// Renders a value as YAML or KYAML, or as JSON for any other `output`.
 pub(crate) fn document(value: &Value, output: Output) -> Result<String> {
     match output {
         Output::Yaml => serde_saphyr::to_string(value).context("encode YAML"),
@@ -16,14 +16,14 @@ pub(crate) fn document(value: &Value, output: Output) -> Result<String> {
     }
 }
 
-/// Drops who owns which field: long, and rarely what people look for.
+/// Removes `managedFields`, which is long and rarely of interest.
 pub(crate) fn hide_managed_fields(object: &mut Value) {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.remove("managedFields");
     }
 }
 
-/// `pod/web-1`, `deployment.apps/web`.
+/// Formats a name such as `pod/web-1` or `deployment.apps/web`.
 pub(crate) fn qualified_name(kind: &Kind, name: &str) -> String {
     if kind.group.is_empty() {
         format!("{}/{name}", kind.singular)
@@ -32,14 +32,14 @@ pub(crate) fn qualified_name(kind: &Kind, name: &str) -> String {
     }
 }
 
-/// The same of what the object says itself.
-pub(crate) fn own_name(object: &Value) -> String {
+/// Like `qualified_name`, from the object's own `apiVersion`, `kind` and name.
+pub(crate) fn qualified_name_of(object: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let group = text(&object["apiVersion"]).split_once('/').map(|(group, _)| format!(".{group}")).unwrap_or_default();
     format!("{}{group}/{}", text(&object["kind"]).to_lowercase(), name(object))
 }
 
-/// `metadata.name`, for messages.
+/// Returns `metadata.name`, for messages.
 pub(crate) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }

@@ -1,6 +1,7 @@
-//! Standard error for what runs long: lines at its end that are drawn anew in place, and all else that is said above them.
+//! Live output on standard error for long-running commands: status lines at the bottom that are redrawn in place, with
+//! all other messages above them.
 //!
-//! Where it is no terminal, nothing can be drawn anew: lines are written once, when they are new.
+//! Without a terminal, nothing is redrawn: each status line is written once, when it first appears.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,25 +10,26 @@ use terminal_size::{Height, Width, terminal_size_of};
 
 use super::escape;
 
-/// A terminal that does not say how large it is.
-const USUAL: (usize, usize) = (80, 24);
+/// Fallback if the terminal does not report its size.
+const DEFAULT_SIZE: (usize, usize) = (80, 24);
 
-/// A clone is the same screen.
+/// Holds the current status lines. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Screen(Arc<Mutex<Vec<String>>>);
 
 impl Screen {
-    /// Something that stays.
-    pub(crate) fn say(&self, text: &str) {
+    /// Prints a permanent message above the status lines.
+    pub(crate) fn message(&self, text: &str) {
         let drawn = self.drawn();
         put(&above(&drawn, &format!("{text}\n"), is_terminal()));
     }
 
-    /// Whole lines for standard output; on a terminal that has both, they come above the last lines.
+    /// Writes complete lines to standard output. If both streams are a terminal, the lines appear above the status
+    /// lines.
     pub(crate) fn print(&self, lines: &[u8]) -> anyhow::Result<()> {
         let drawn = self.drawn();
         if drawn.is_empty() || !is_terminal() || !io::stdout().is_terminal() {
-            // Who reads slowly holds up nobody else here.
+            // Release the lock, so that a slow reader blocks no other output.
             drop(drawn);
             return super::raw(lines);
         }
@@ -37,8 +39,8 @@ impl Screen {
         printed
     }
 
-    /// The last lines, in place of those before.
-    pub(crate) fn show(&self, lines: &[String]) {
+    /// Replaces the status lines.
+    pub(crate) fn set_status(&self, lines: &[String]) {
         let mut drawn = self.drawn();
         let lines: Vec<String> = lines.iter().map(|line| escape(line).into_owned()).collect();
         if is_terminal() {
@@ -46,14 +48,14 @@ impl Screen {
             put(&(erase(drawn.len()) + &joined(&lines)));
             *drawn = lines;
         } else {
-            let news: Vec<String> = lines.iter().filter(|line| !drawn.contains(line)).cloned().collect();
-            put(&joined(&news));
+            let new_lines: Vec<String> = lines.iter().filter(|line| !drawn.contains(line)).cloned().collect();
+            put(&joined(&new_lines));
             *drawn = lines;
         }
     }
 
-    /// The last lines stay as they are.
-    pub(crate) fn settle(&self) {
+    /// Leaves the current status lines on the screen for good.
+    pub(crate) fn freeze_status(&self) {
         self.drawn().clear();
     }
 
@@ -62,7 +64,7 @@ impl Screen {
     }
 }
 
-/// For a log.
+/// Lets the logger write above the status lines.
 impl Write for Screen {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let drawn = self.drawn();
@@ -79,12 +81,12 @@ fn is_terminal() -> bool {
     io::stderr().is_terminal()
 }
 
-/// Columns and rows.
+/// Returns the terminal's columns and rows.
 fn size() -> (usize, usize) {
-    terminal_size_of(io::stderr()).map_or(USUAL, |(Width(width), Height(height))| (width.into(), height.into()))
+    terminal_size_of(io::stderr()).map_or(DEFAULT_SIZE, |(Width(width), Height(height))| (width.into(), height.into()))
 }
 
-/// Nobody need be reading any more.
+/// Writes to standard error, ignoring errors: the reader may have exited.
 fn put(text: &str) {
     io::stderr().write_all(text.as_bytes()).unwrap_or_default();
 }
@@ -93,28 +95,28 @@ fn joined(lines: &[String]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// What takes the last lines away: up, and all from there.
+/// Returns the escape sequence that moves up by `lines` and clears to the end of the screen.
 fn erase(lines: usize) -> String {
     if lines == 0 { String::new() } else { format!("\u{1b}[{lines}A\u{1b}[0J") }
 }
 
-/// `text` above the lines that are drawn.
+/// Returns the output that inserts `text` above the status lines.
 fn above(drawn: &[String], text: &str, is_terminal: bool) -> String {
     if is_terminal { erase(drawn.len()) + text + &joined(drawn) } else { text.to_owned() }
 }
 
-/// No more than there is room for: what has left the screen, or goes on in the next row, cannot be drawn anew.
+/// Truncates the lines to the terminal size: lines that scroll off or wrap cannot be redrawn.
 fn fit(lines: &[String], (width, height): (usize, usize)) -> Vec<String> {
-    let most = height.saturating_sub(1).max(1);
+    let max_lines = height.saturating_sub(1).max(1);
     let cut = |line: &String| match line.char_indices().nth(width.saturating_sub(1)) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line.clone(),
     };
-    if lines.len() <= most {
+    if lines.len() <= max_lines {
         return lines.iter().map(cut).collect();
     }
-    let rest = format!("… and {} more lines", lines.len() - (most - 1));
-    lines[..most - 1].iter().map(cut).chain([rest]).collect()
+    let rest = format!("… and {} more lines", lines.len() - (max_lines - 1));
+    lines[..max_lines - 1].iter().map(cut).chain([rest]).collect()
 }
 
 #[cfg(test)]
@@ -126,17 +128,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_comes_above_what_is_drawn() {
+    fn messages_appear_above_the_status_lines() {
         let drawn = lines(&["a", "b"]);
-        assert_eq!(above(&drawn, "said\n", true), "\u{1b}[2A\u{1b}[0Jsaid\na\nb\n");
-        assert_eq!(above(&drawn, "said\n", false), "said\n");
-        assert_eq!(above(&[], "said\n", true), "said\n");
+        assert_eq!(above(&drawn, "note\n", true), "\u{1b}[2A\u{1b}[0Jnote\na\nb\n");
+        assert_eq!(above(&drawn, "note\n", false), "note\n");
+        assert_eq!(above(&[], "note\n", true), "note\n");
     }
 
     #[test]
-    fn no_more_is_drawn_than_there_is_room_for() {
-        let all = lines(&["one", "größer", "three", "four"]);
-        assert_eq!(fit(&all, (80, 24)), all);
-        assert_eq!(fit(&all, (5, 4)), ["one", "größ…", "… and 2 more lines"]);
+    fn status_lines_are_truncated_to_the_terminal_size() {
+        let all_lines = lines(&["one", "größer", "three", "four"]);
+        assert_eq!(fit(&all_lines, (80, 24)), all_lines);
+        assert_eq!(fit(&all_lines, (5, 4)), ["one", "größ…", "… and 2 more lines"]);
     }
 }

@@ -1,14 +1,13 @@
-//! Aligned columns: of a server's `meta.k8s.io/v1` Table, or of our own making.
+//! Prints aligned columns, from a server-side `meta.k8s.io/v1` Table or from rows built by the client.
 
 use serde_json::Value;
-use xebec_api::value;
+use xebec_model::value;
 
 use super::escape::escape_cell;
 
-/// Between columns.
+/// Spaces between columns.
 const GAP: usize = 3;
 
-/// Column names and rows.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     columns: Vec<String>,
@@ -16,26 +15,24 @@ pub(crate) struct Table {
     widths: Vec<usize>,
 }
 
-/// Which columns of a server's table are shown.
+/// Which columns of a server-side table to show.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ColumnOptions {
-    /// Those of lower priority too.
+    /// Include the low-priority columns.
     pub(crate) wide: bool,
-    /// NAMESPACE first.
+    /// Add a leading NAMESPACE column.
     pub(crate) namespace: bool,
-    /// LABELS last.
+    /// Add a trailing LABELS column.
     pub(crate) labels: bool,
-    /// Before each name, with a slash.
+    /// Prefix each name with `kind/`.
     pub(crate) kind: bool,
 }
 
 impl Table {
-    /// An empty one.
     pub(crate) fn new(columns: &[&str]) -> Table {
         Table { columns: columns.iter().map(|name| (*name).to_owned()).collect(), ..Table::default() }
     }
 
-    /// One more row.
     pub(crate) fn push(&mut self, cells: Vec<String>) {
         self.rows.push(cells.iter().map(|cell| escape_cell(cell).into_owned()).collect());
     }
@@ -44,26 +41,32 @@ impl Table {
         self.rows.is_empty()
     }
 
-    /// Takes the rows of a server's table in; the first one names the columns. `prefix` is the kind, for `kind/name`.
-    pub(crate) fn append(&mut self, served: &Value, shown: ColumnOptions, prefix: &str) {
-        let definitions = value::list(served, "/columnDefinitions");
+    /// Appends the rows of a server-side table; the first table sets the headers. `prefix` is the kind, for
+    /// `kind/name`.
+    pub(crate) fn append(&mut self, server_table: &Value, options: ColumnOptions, prefix: &str) {
+        let definitions = value::list(server_table, "/columnDefinitions");
         let visible: Vec<usize> = (0..definitions.len())
-            .filter(|index| shown.wide || definitions[*index]["priority"].as_i64().unwrap_or(0) == 0)
+            .filter(|index| options.wide || definitions[*index]["priority"].as_i64().unwrap_or(0) == 0)
             .collect();
         if self.columns.is_empty() && !definitions.is_empty() {
             let names = visible.iter().map(|index| text(&definitions[*index]["name"]).to_uppercase());
-            self.columns = surround(shown, "NAMESPACE".to_owned(), names.collect(), "LABELS".to_owned());
+            self.columns = surround(options, "NAMESPACE".to_owned(), names.collect(), "LABELS".to_owned());
         }
-        let prefix = if shown.kind { format!("{prefix}/") } else { String::new() };
-        for row in value::list(served, "/rows") {
+        let prefix = if options.kind { format!("{prefix}/") } else { String::new() };
+        for row in value::list(server_table, "/rows") {
             let cells = row_cells(row, &visible, &prefix);
             let metadata = &row["object"]["metadata"];
-            self.push(surround(shown, text(&metadata["namespace"]), cells, labels(metadata)));
+            self.push(surround(options, text(&metadata["namespace"]), cells, labels(metadata)));
         }
     }
 
-    /// Everything that was not printed yet, aligned; the columns stay as wide as they have become.
-    pub(crate) fn drain(&mut self, with_header: bool) -> String {
+    /// Renders the header and the pending rows, and removes the rows.
+    pub(crate) fn render_with_header(&mut self) -> String {
+        self.render_pending(true)
+    }
+
+    /// Renders and removes the pending rows. Column widths carry over to later calls.
+    pub(crate) fn render_pending(&mut self, with_header: bool) -> String {
         let mut lines = std::mem::take(&mut self.rows);
         if with_header {
             lines.insert(0, self.columns.clone());
@@ -93,16 +96,16 @@ impl Table {
 
 fn row_cells(row: &Value, visible: &[usize], prefix: &str) -> Vec<String> {
     let cells = value::list(row, "/cells");
-    let mut shown: Vec<_> = visible.iter().map(|index| cells.get(*index).map(text).unwrap_or_default()).collect();
-    if let Some(name) = shown.first_mut() {
+    let mut selected: Vec<_> = visible.iter().map(|index| cells.get(*index).map(text).unwrap_or_default()).collect();
+    if let Some(name) = selected.first_mut() {
         name.insert_str(0, prefix);
     }
-    shown
+    selected
 }
 
-fn surround(shown: ColumnOptions, namespace: String, cells: Vec<String>, labels: String) -> Vec<String> {
-    let before = shown.namespace.then_some(namespace);
-    let after = shown.labels.then_some(labels);
+fn surround(options: ColumnOptions, namespace: String, cells: Vec<String>, labels: String) -> Vec<String> {
+    let before = options.namespace.then_some(namespace);
+    let after = options.labels.then_some(labels);
     before.into_iter().chain(cells).chain(after).collect()
 }
 
@@ -125,11 +128,12 @@ fn text(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use expect_test::{Expect, expect};
     use serde_json::json;
 
-    fn served() -> Value {
+    use super::*;
+
+    fn server_table() -> Value {
         json!({
             "columnDefinitions": [{"name": "Name", "priority": 0}, {"name": "Ready", "priority": 0}, {"name": "IP", "priority": 1}],
             "rows": [
@@ -139,14 +143,14 @@ mod tests {
         })
     }
 
-    fn check(shown: ColumnOptions, expected: &Expect) {
+    fn check(options: ColumnOptions, expected: &Expect) {
         let mut table = Table::default();
-        table.append(&served(), shown, "pod");
-        expected.assert_eq(&table.drain(true));
+        table.append(&server_table(), options, "pod");
+        expected.assert_eq(&table.render_with_header());
     }
 
     #[test]
-    fn columns_are_aligned_and_control_characters_shown() {
+    fn columns_are_aligned_and_control_characters_escaped() {
         let expected = expect![[r#"
             NAME            READY
             till-1          1/1
@@ -156,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn wide_tables_show_all() {
+    fn wide_table_shows_all_columns() {
         let expected = expect![[r#"
             NAMESPACE   NAME                READY   IP          LABELS
             shop        pod/till-1          1/1     10.42.0.7   app=till
@@ -166,11 +170,11 @@ mod tests {
     }
 
     #[test]
-    fn later_rows_keep_the_columns_of_the_first() {
+    fn later_rows_keep_the_column_widths() {
         let mut table = Table::default();
-        table.append(&served(), ColumnOptions::default(), "pod");
-        table.drain(true);
+        table.append(&server_table(), ColumnOptions::default(), "pod");
+        table.render_with_header();
         table.push(vec!["x".to_owned(), "1/1".to_owned()]);
-        assert_eq!(table.drain(false), "x               1/1\n");
+        assert_eq!(table.render_pending(false), "x               1/1\n");
     }
 }

@@ -1,13 +1,12 @@
-//! Explains a key of a configuration file that is no setting: a typo, or a setting of k3s.
+//! Explains unknown keys in a config file: typos and k3s settings.
 
 use std::collections::BTreeMap;
 
 use serde::de::{DeserializeOwned, Deserializer, Error, IgnoredAny, Visitor, value};
+use xebec_cli_input::yaml;
 
-use crate::yaml;
-
-/// Settings of k3s that have another name here.
-const RENAMED: [(&str, &str); 6] = [
+/// k3s settings and their Xebec names.
+const K3S_NAMES: [(&str, &str); 6] = [
     ("node-name", "name"),
     ("node-ip", "node-address"),
     ("bind-address", "listen"),
@@ -15,29 +14,32 @@ const RENAMED: [(&str, &str); 6] = [
     ("etcd-snapshot-schedule-cron", "snapshot-schedule"),
     ("etcd-snapshot-retention", "snapshot-retention"),
 ];
-/// The Jaro similarity above which clap also proposes a name.
-const SIMILAR: f64 = 0.8;
+/// The Jaro similarity above which clap also suggests a name.
+const MIN_SIMILARITY: f64 = 0.8;
 
-/// What is wrong with the keys of this text as settings `S`, if anything.
+/// Describes the keys in `text` that are not fields of `S`, if there are any.
 pub(super) fn explain<S: DeserializeOwned>(text: &str) -> Option<String> {
     let mut known = None;
     S::deserialize(FieldNames(&mut known)).err()?;
-    let (known, written) = (known?, yaml::one::<BTreeMap<String, IgnoredAny>>(text).ok()?);
+    let (known, written) = (known?, yaml::parse_single::<BTreeMap<String, IgnoredAny>>(text).ok()?);
     let unknown = written.keys().filter(|key| !known.contains(&key.as_str()));
     let problems: Vec<String> = unknown.map(|key| problem(key, known)).collect();
     (!problems.is_empty()).then(|| format!("{}; the keys are the flags that --help lists", problems.join(", ")))
 }
 
 fn problem(key: &str, known: &[&'static str]) -> String {
-    let renamed = RENAMED.iter().find(|(theirs, ours)| *theirs == key && known.contains(ours)).map(|(_, ours)| *ours);
-    let scored = known.iter().map(|name| (strsim::jaro(key, name), *name)).filter(|(score, _)| *score > SIMILAR);
+    let renamed = K3S_NAMES
+        .iter()
+        .find(|(k3s_name, xebec_name)| *k3s_name == key && known.contains(xebec_name))
+        .map(|(_, xebec_name)| *xebec_name);
+    let scored = known.iter().map(|name| (strsim::jaro(key, name), *name)).filter(|(score, _)| *score > MIN_SIMILARITY);
     match renamed.or_else(|| scored.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, name)| name)) {
         Some(name) => format!("unknown setting {key:?} (did you mean {name:?}?)"),
         None => format!("unknown setting {key:?}"),
     }
 }
 
-/// Deserializes nothing, and records the field names that a struct asks for.
+/// A deserializer that only records the field names of the target struct.
 struct FieldNames<'a>(&'a mut Option<&'static [&'static str]>);
 
 impl<'de> Deserializer<'de> for FieldNames<'_> {

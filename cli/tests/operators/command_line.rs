@@ -1,28 +1,29 @@
-//! What ends a command before it asks a master: mistakes in its line, and preferences that let nobody log in.
+//! Tests of commands that finish before contacting a master: version output, usage errors, and kuberc policies that
+//! forbid credential plugins.
 
 use std::path::Path;
 
-use super::rig::program;
+use super::harness::xebec_command;
 
-const LOGIN: &str = "\
+const EXEC_KUBECONFIG: &str = "\
 current-context: home
 contexts: [{name: home, context: {cluster: home, user: me}}]
 clusters: [{name: home, cluster: {server: 'https://127.0.0.1:1', insecure-skip-tls-verify: true}}]
 users: [{name: me, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: touch, args: [ran]}}}]
 ";
 
-/// The exit code, and what was told.
+/// Runs a command and returns its exit code and standard error.
 fn run(home: &Path, line: &str) -> (Option<i32>, String) {
-    let output = program(home).args(line.split(' ')).output().expect("the program starts");
+    let output = xebec_command(home).args(line.split(' ')).output().expect("the binary starts");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 #[test]
-fn the_version_is_shown_with_its_commit() {
+fn version_is_shown_with_its_commit() {
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("XEBEC_COMMIT"));
     let home = tempfile::tempdir().expect("a temporary directory");
     let printed = |line: &str| {
-        let output = program(home.path()).args(line.split(' ')).output().expect("the binary starts");
+        let output = xebec_command(home.path()).args(line.split(' ')).output().expect("the binary starts");
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
@@ -36,27 +37,27 @@ fn the_version_is_shown_with_its_commit() {
 }
 
 #[test]
-fn a_mistake_is_no_answer() {
-    let home = tempfile::tempdir().expect("there is room");
+fn usage_errors_exit_with_code_2() {
+    let home = tempfile::tempdir().expect("create a temporary directory");
     for (line, named) in [("auth can-i --nope", "--nope"), ("nope", "nope"), ("diff --kuberc gone", "gone")] {
         let (code, errors) = run(home.path(), line);
-        assert!(code == Some(2) && errors.contains(named), "{line} ended with {code:?}: {errors}");
+        assert!(code == Some(2) && errors.contains(named), "{line} exited with {code:?}: {errors}");
     }
 }
 
 #[test]
-fn who_has_mistyped_what_forbids_programs_runs_none() {
-    let home = tempfile::tempdir().expect("there is room");
-    std::fs::create_dir(home.path().join(".kube")).expect("there is room");
-    std::fs::write(home.path().join("config"), LOGIN).expect("there is room");
-    let runs = |policy: &str| {
+fn invalid_credential_plugin_policy_runs_no_plugin() {
+    let home = tempfile::tempdir().expect("create a temporary directory");
+    std::fs::create_dir(home.path().join(".kube")).expect("create the .kube directory");
+    std::fs::write(home.path().join("config"), EXEC_KUBECONFIG).expect("write the kubeconfig");
+    let plugin_runs = |policy: &str| {
         let kuberc =
             format!("apiVersion: kubectl.config.k8s.io/v1beta1\nkind: Preference\ncredentialPluginPolicy: {policy}\n");
-        std::fs::write(home.path().join(".kube/kuberc"), kuberc).expect("there is room");
+        std::fs::write(home.path().join(".kube/kuberc"), kuberc).expect("write the kuberc");
         let (_, errors) = run(home.path(), "get pods --kubeconfig config");
-        assert!(errors.contains("cannot log in"), "{errors}");
+        assert!(errors.contains("cannot get credentials"), "{errors}");
         home.path().join("ran").exists()
     };
-    assert!(!runs("denyAll"), "it is called DenyAll");
-    assert!(runs("AllowAll"));
+    assert!(!plugin_runs("denyAll"), "a misspelled DenyAll must not allow plugins");
+    assert!(plugin_runs("AllowAll"));
 }

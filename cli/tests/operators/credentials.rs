@@ -1,4 +1,4 @@
-//! Commands that run longer than their credentials last.
+//! Tests of commands that outlive their credentials.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::rig::{Masters, program, until};
+use super::harness::{Masters, until, xebec_command};
 
-/// Killed with the test.
+/// A proxy process that is killed when dropped.
 struct Proxy(Child);
 
 impl Drop for Proxy {
@@ -28,29 +28,30 @@ fn status_line(socket: &Path) -> std::io::Result<String> {
 }
 
 #[test]
-fn the_proxy_runs_its_plugin_again_after_a_401() {
-    let mut masters = Masters::none();
+fn proxy_runs_its_plugin_again_after_a_401() {
+    let mut masters = Masters::empty();
     masters.start("m1", &["--cluster-init"]);
     masters.wait_for_voters("m1", 1);
-    masters.write("m1", "ready");
+    masters.create_config_map("m1", "ready");
     masters.run("m1", &["create", "serviceaccount", "dashboard"]);
-    let [answer, kubeconfig, socket] = ["answer", "config", "socket"].map(|name| masters.path(name));
-    let give = |token: &str| std::fs::write(&answer, json!({"status": {"token": token}}).to_string()).expect("written");
-    let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "cat", "args": [&answer]});
+    let [plugin_output, kubeconfig, socket] = ["answer", "config", "socket"].map(|name| masters.path(name));
+    let set_token =
+        |token: &str| std::fs::write(&plugin_output, json!({"status": {"token": token}}).to_string()).unwrap();
+    let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "cat", "args": [&plugin_output]});
     let config = json!({
         "current-context": "c",
         "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
-        "clusters": [{"name": "c", "cluster": {"server": masters.api_of("m1"), "insecure-skip-tls-verify": true}}],
+        "clusters": [{"name": "c", "cluster": {"server": masters.api_url("m1"), "insecure-skip-tls-verify": true}}],
         "users": [{"name": "u", "user": {"exec": exec}}],
     });
-    std::fs::write(&kubeconfig, config.to_string()).expect("written");
-    give("revoked");
-    let mut command = program(&masters.path(""));
+    std::fs::write(&kubeconfig, config.to_string()).unwrap();
+    set_token("revoked");
+    let mut command = xebec_command(&masters.path(""));
     command.arg("proxy").arg("--unix-socket").arg(&socket).arg("--kubeconfig").arg(&kubeconfig);
-    let _proxy = Proxy(command.stdout(Stdio::null()).spawn().expect("the program starts"));
-    let refused = until("the proxy answers", || status_line(&socket).map_err(|error| error.to_string()));
-    assert!(refused.contains("401"), "{refused}");
-    give(masters.run("m1", &["create", "token", "dashboard"]).trim());
-    let accepted = status_line(&socket).expect("it answers");
+    let _proxy = Proxy(command.stdout(Stdio::null()).spawn().expect("the binary starts"));
+    let rejected = until("the proxy responds", || status_line(&socket).map_err(|error| error.to_string()));
+    assert!(rejected.contains("401"), "{rejected}");
+    set_token(masters.run("m1", &["create", "token", "dashboard"]).trim());
+    let accepted = status_line(&socket).expect("the proxy responds");
     assert!(accepted.contains("200"), "{accepted}");
 }

@@ -1,11 +1,11 @@
-//! Masters as processes on loopback, and what is on them, looked at and changed with the program's own commands.
+//! End-to-end tests that run masters as processes on loopback and operate them with `xebec` commands.
 
-mod changes;
+mod cluster_admin;
 mod command_line;
 mod credentials;
 mod developers;
-mod disaster;
+mod disaster_recovery;
 mod first_start;
-mod forecasts;
+mod harness;
 mod installed;
-mod rig;
+mod plan_and_up;

@@ -1,4 +1,4 @@
-//! What controllers ask for.
+//! The actions that controllers return for the runtime to execute.
 
 use std::time::Duration;
 
@@ -9,97 +9,89 @@ use crate::resource::{ObjectRef, Resource};
 /// The result of one reconciliation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outcome {
-    /// What to do, in no particular order.
+    /// The actions to execute, in no particular order.
     pub actions: Vec<Action>,
-    /// Look again after this long, even if nothing changes until then.
+    /// Reconcile again after this delay, even if nothing changes.
     pub requeue: Option<Duration>,
 }
 
 impl Outcome {
-    /// Actions, and nothing to wait for.
+    /// Returns an outcome with these actions and no requeue.
     pub fn of(actions: Vec<Action>) -> Self {
         Self { actions, requeue: None }
     }
 
-    /// Nothing to do, but look again.
-    pub fn again_in(wait: Duration) -> Self {
+    /// Returns an outcome with no actions that requeues after `wait`.
+    pub fn requeue_after(wait: Duration) -> Self {
         Self { actions: Vec::new(), requeue: Some(wait) }
     }
 
-    /// Looks again after `wait`, or sooner if it already would.
-    pub fn look_again(&mut self, wait: Option<Duration>) {
+    /// Requeues after `wait`, unless an earlier requeue is already set.
+    pub fn requeue_within(&mut self, wait: Option<Duration>) {
         self.requeue = [self.requeue, wait].into_iter().flatten().min();
     }
 }
 
-/// One step to take through the registry.
+/// An operation that the runtime performs through the registry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Create an object. That one of this name exists already is an answer, not a failure: the world will show it.
+    /// Create an object. If the name already exists, that is not a failure: the object will appear in the cluster
+    /// state.
     Create {
-        /// The resource.
         resource: Resource,
-        /// The namespace; empty for cluster-wide objects.
+        /// Empty for cluster-scoped objects.
         namespace: String,
-        /// The object, its name within.
+        /// The object, including its name.
         object: Value,
     },
     /// Apply a JSON merge patch.
     Patch {
-        /// What to change; the patch is refused if it is not this any more.
+        /// The object to patch. The patch is rejected if the precondition no longer holds.
         target: Target,
-        /// Whether to change the status subresource.
+        /// Whether to patch the status subresource.
         status: bool,
-        /// The changes.
         patch: Value,
     },
-    /// Put a token of an account into a Secret, and apply a JSON merge patch to it. The token is good for as long as both
-    /// exist.
+    /// Issue a service account token into a Secret and apply a JSON merge patch to the Secret. The token is valid as
+    /// long as both objects exist.
     IssueToken {
-        /// The Secret.
         secret: Target,
-        /// The account, of the Secret's namespace.
+        /// The name of the service account, in the Secret's namespace.
         account: String,
-        /// What else to change.
+        /// Other changes to the Secret.
         patch: Value,
     },
-    /// Set how many replicas an object asks for, through its `scale`.
-    Scale {
-        /// What to scale.
-        target: Target,
-        /// The number.
-        replicas: i64,
-    },
+    /// Set an object's desired replicas through its `scale` subresource.
+    Scale { target: Target, replicas: i64 },
     /// Delete an object, or mark it for deletion.
     Delete {
-        /// What to delete.
         target: Target,
-        /// Seconds it has to stop; `None` for its own.
+        /// The grace period, or `None` for the object's own.
         grace_seconds: Option<i64>,
-        /// What becomes of its dependents; `None` for the kind's own rule.
+        /// The propagation policy, or `None` for the kind's default.
         propagation: Option<Propagation>,
     },
-    /// Tell people what is so already. What an action will have done follows it: [`Action::followed_by`].
+    /// Emit an event about something that is already true. For the result of an action, use [`Action::with_event`].
     Emit(ObjectEvent),
-    /// Do something, and tell people once it is done. If it is refused, they are told that instead.
+    /// Execute an action and emit the event once it succeeds. If the action is rejected, the failure is reported
+    /// instead.
     Followed {
-        /// What to do.
         action: Box<Action>,
-        /// What is true then.
+        /// The event to emit on success.
         event: ObjectEvent,
     },
-    /// Do these one after another, since each needs what is before it: a pod its claim. After one that is not done, the others
-    /// are left for the next look.
+    /// Execute these actions in order, because each depends on the previous one, as a pod does on its claim. If one
+    /// does not succeed, the rest are left to the next reconciliation.
     InOrder(Vec<Action>),
 }
 
 impl Action {
-    /// This, and an event that is told once it is done.
-    pub fn followed_by(self, event: ObjectEvent) -> Action {
+    /// Attaches an event that is emitted once this action succeeds.
+    pub fn with_event(self, event: ObjectEvent) -> Action {
         Action::Followed { action: Box::new(self), event }
     }
 
-    /// Whether it creates anything.
+    /// Whether the action creates any object.
     pub fn creates(&self) -> bool {
         match self {
             Action::Create { .. } => true,
@@ -109,7 +101,7 @@ impl Action {
         }
     }
 
-    /// Whether it patches this object.
+    /// Whether the action patches this object.
     pub fn patches(&self, object: &ObjectRef) -> bool {
         match self {
             Action::Patch { target, .. } | Action::IssueToken { secret: target, .. } | Action::Scale { target, .. } => {
@@ -122,48 +114,47 @@ impl Action {
     }
 }
 
-/// An object as it was when the decision was made.
+/// The object that an action applies to, as it was when the decision was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Its name.
     pub object: ObjectRef,
-    /// Its uid: another object of the same name is left alone.
+    /// Guards against acting on another object with the same name.
     pub uid: String,
-    /// What else must not have changed.
+    /// What must be unchanged besides the UID.
     pub precondition: Precondition,
 }
 
-/// How much may have changed since the decision.
+/// What must be unchanged since the decision for an action to apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precondition {
-    /// Anything but the uid.
+    /// Only the UID must match.
     Uid,
-    /// Nothing: the object is still at this revision.
+    /// The object must still be at this revision.
     Revision(u64),
 }
 
-/// What becomes of the dependents of a deleted object.
+/// The deletion propagation policy for an object's dependents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Propagation {
-    /// They are deleted after it.
+    /// Dependents are deleted after the owner.
     Background,
-    /// They are deleted before it.
+    /// Dependents are deleted before the owner.
     Foreground,
-    /// They stay, without owner.
+    /// Dependents remain, without the owner reference.
     Orphan,
 }
 
-/// Whether an event is good news.
+/// The type of a Kubernetes Event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventType {
-    /// Things go as they should.
+    /// Expected behaviour.
     Normal,
-    /// Somebody should know.
+    /// A problem that may need attention.
     Warning,
 }
 
 impl EventType {
-    /// As in the `type` of an Event.
+    /// Returns the value for the `type` field of an Event.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Normal => "Normal",
@@ -172,19 +163,18 @@ impl EventType {
     }
 }
 
-/// Something to tell about an object.
+/// A Kubernetes Event to emit for an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectEvent {
-    /// The object.
+    /// The object that the event is about.
     pub regarding: ObjectRef,
-    /// Its uid.
+    /// The UID of the object.
     pub uid: String,
-    /// Good news or bad.
+    /// Normal or Warning.
     pub kind: EventType,
-    /// Why, in one CamelCase word.
+    /// The reason, as one CamelCase word.
     pub reason: &'static str,
-    /// What happened.
     pub message: String,
-    /// Who says so.
+    /// The reporting controller.
     pub component: &'static str,
 }

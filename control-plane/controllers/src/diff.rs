@@ -1,9 +1,9 @@
-//! The JSON merge patch that makes one value of another, so that a controller states what should be and sends only what
-//! differs.
+//! Computes JSON merge patches, so that a controller can build the desired state and send only the difference.
 
 use serde_json::{Map, Value};
 
-/// The patch from `current` to `desired`; `None` if they are equal. Members that `desired` lacks are removed.
+/// Returns the patch from `current` to `desired`, or `None` if they are equal. Fields missing from `desired` are
+/// removed.
 pub(crate) fn merge_diff(current: &Value, desired: &Value) -> Option<Value> {
     if current == desired {
         return None;

@@ -1,79 +1,73 @@
-//! What each controller does next.
+//! The decision logic of all controllers.
 //!
-//! A controller is a plain function from what is to what to do: `reconcile(&World, key, now) -> Outcome`. The [`World`]
-//! holds every object of the cluster as one revision shows it, kept true by changes; each change also says which keys
-//! it concerns, so nothing is polled and nothing is listed. The control plane's runtime feeds the world, calls
-//! [`reconcile`] and carries out the actions.
+//! A controller is a pure function from cluster state to actions: `reconcile(&ClusterState, key, now) -> Outcome`.
+//! [`ClusterState`] holds every object in the cluster at one revision and is updated from the change stream. Each
+//! change also yields the keys that it affects, so nothing is polled or listed. The control plane's runtime applies the
+//! changes, calls [`reconcile`] and executes the actions.
 //!
 //! ```text
-//!  changes, in revision order ──▶ take_in ──▶ keys ──▶ reconcile ──▶ Outcome { actions, requeue }
-//!                                    ▲                                              │
-//!                                    └───── the cluster, by way of the registry ◀───┘
+//!  changes, in revision order ──▶ state ──▶ keys ──▶ reconcile ──▶ Outcome { actions, requeue }
+//!               ▲                                                     │
+//!               └──────────── writes through the registry ◀───────────┘
 //! ```
 //!
-//! # What a controller may rely on, and must do
-//! * The world is one consistent revision of everything: an owner is there before its dependents.
-//! * A key is not reconciled again before the world shows what its last outcome wrote. The runtime sees to it.
-//! * Actions of one outcome are independent of each other and may run at once; so at most one touches any one object. Those that
-//!   are not are one: [`Action::InOrder`].
-//! * Every action carries what it relies on (uid, revision), or is harmless when repeated. New objects get names that
-//!   follow from what is, never random ones: whoever decides the same creation twice, even a deposed leader beside its
-//!   successor, collides on the name instead of making two.
-//! * A controller is level-driven: it looks at the world, not at what changed.
+//! # Layout
+//! Each layer uses only those before it.
+//! 1. What all controllers work with: [`resource`], [`time`], [`key`], [`action`], then [`state`], and helpers for
+//!    names, patches and percentages.
+//! 2. The controllers, by area: [`workloads`], [`network`], [`nodes`], [`storage`], `policy`, `auth`, `deletion`,
+//!    `device_claims` and `default_class`.
+//! 3. [`dispatch`]: the list of all controllers.
 //!
-//! # Absent on purpose
-//! No clock, randomness or IO; no expectations: all state that decisions need is in the cluster.
+//! # Guarantees and rules for controllers
+//! * The state is one consistent revision of all objects: an owner appears before its dependents.
+//! * The runtime does not reconcile a key again until the state reflects the writes of its last outcome.
+//! * The actions of one outcome are independent and may run concurrently, so at most one may touch a given object.
+//!   Dependent actions are wrapped in a single [`Action::InOrder`].
+//! * Every action carries its preconditions (UID, revision) or is idempotent. Names of new objects are derived from the
+//!   state and are never random. If the same creation is decided twice, even by a deposed leader and its successor, the
+//!   names collide and no duplicate is created.
+//! * Controllers are level-triggered: they look at the current state, not at what changed.
+//!
+//! # Deliberately absent
+//! There is no clock, randomness or I/O, and no expectations mechanism: all state that decisions need is in the
+//! cluster.
 
-mod account_secret;
-pub mod action;
-mod autoscaler;
-mod batch;
-mod cluster_policy;
-mod cluster_role_aggregation;
-pub mod controller;
-pub mod daemon_set;
-mod default_class;
-mod definition;
-mod deployment;
-mod device_claims;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod diff;
-mod disruption;
-mod endpoint_slice;
-mod endpoints;
-mod flow_schema;
-mod garbage_collector;
-mod gateway;
-pub mod ingress;
-mod ip_address;
-mod name_rules;
+mod int_or_percent;
 mod names;
-mod namespace;
-mod node_ipam;
-mod node_lease;
-pub mod node_lifecycle;
-pub mod pace;
-mod pod_gc;
-mod policy_types;
-mod replica_set;
-mod replication_controller;
 pub mod resource;
-mod resource_quota;
-mod root_ca;
-mod service_account;
-mod service_cidr;
-mod service_lb;
-mod share;
-mod spec_and_status;
-mod stateful_set;
-pub mod storage_protection;
 pub mod time;
-mod volumes;
-mod workload;
-pub mod world;
+
+pub mod action;
+pub mod key;
+
+pub mod state;
+
+mod auth;
+mod deletion;
+mod device_claims;
+pub mod network;
+mod policy;
+pub mod workloads;
+
+mod default_class;
+pub mod nodes;
+
+pub mod storage;
+
+pub mod dispatch;
+
+mod compat;
 
 pub use action::{Action, EventType, ObjectEvent, Outcome, Precondition, Propagation, Target};
-pub use autoscaler::metric_queries;
-pub use controller::{Applied, Controller, Key, choose, reconcile, take_in};
+#[doc(hidden)]
+pub use compat::*;
+pub use dispatch::{Applied, apply_change, reconcile, update_settings};
+pub use key::{Controller, Key};
 pub use resource::{ObjectRef, Resource};
-pub use time::Moment;
-pub use world::{Entry, ObjectChange, Settings, World};
+pub use state::{ClusterState, Entry, ObjectChange, Settings};
+pub use time::ClockReading;
+pub use workloads::autoscaler::metric_queries;

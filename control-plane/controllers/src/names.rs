@@ -1,19 +1,20 @@
-//! Names for new objects, made from what is.
+//! Deterministic names for new objects, derived from the existing state.
 //!
-//! The alphabet has no vowels (no words by accident) and no look-alikes; 27 characters, so five of them hold 27⁵ values.
+//! The alphabet has no vowels (to avoid accidental words) and no look-alike characters. It has 27 characters, so five
+//! of them encode 27⁵ values.
 
 use std::collections::BTreeSet;
 
-use xebec_api::fnv;
+use xebec_model::encoding::fnv;
 
 const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 const SUFFIX_LENGTH: usize = 5;
-/// What a label can hold, and so what most names may have.
-const LONGEST: usize = 63;
+/// The maximum length of a DNS label, and therefore of most names.
+const MAX_NAME_LEN: usize = 63;
 /// 27⁵.
 const SUFFIXES: u64 = 14_348_907;
 
-/// The last `length` characters of a number in the alphabet.
+/// Encodes a number as its last `length` digits in the alphabet.
 pub(crate) fn encode(mut number: u64, length: usize) -> String {
     let mut text = vec![0; length];
     for slot in text.iter_mut().rev() {
@@ -23,18 +24,18 @@ pub(crate) fn encode(mut number: u64, length: usize) -> String {
     String::from_utf8(text).expect("the alphabet is ASCII")
 }
 
-/// As much of an owner's name as a child's has room for in front of a suffix of `length` characters.
+/// Truncates an owner's name so that a suffix of `length` characters fits after it.
 pub(crate) fn stem(owner: &str, length: usize) -> &str {
-    let end = owner.floor_char_boundary(LONGEST - 1 - length);
+    let end = owner.floor_char_boundary(MAX_NAME_LEN - 1 - length);
     owner[..end].trim_end_matches(|last: char| !last.is_ascii_alphanumeric())
 }
 
-/// The name of a child that stands for one thing among many, as a DaemonSet's pod for its node. Whoever looks at the same world arrives
-/// at the same name; those that are taken are passed over.
-pub(crate) fn child_for(owner: &str, uid: &str, thing: &str, taken: &dyn Fn(&str) -> bool) -> String {
+/// Returns the name of a child that is identified by `key`, such as a DaemonSet's pod for one node. The same state
+/// always gives the same name; taken names are skipped.
+pub(crate) fn child_for(owner: &str, uid: &str, key: &str, taken: &dyn Fn(&str) -> bool) -> String {
     let stem = stem(owner, SUFFIX_LENGTH);
     let name = |attempt: u64| {
-        let number = fnv::of_words([uid.as_bytes(), thing.as_bytes(), &attempt.to_le_bytes()]);
+        let number = fnv::of_words([uid.as_bytes(), key.as_bytes(), &attempt.to_le_bytes()]);
         format!("{stem}-{}", encode(number, SUFFIX_LENGTH))
     };
     (0..).map(name).find(|name| !taken(name)).expect("there are more names than objects")
@@ -50,21 +51,21 @@ fn decode(text: &str) -> Option<u64> {
     })
 }
 
-/// Numbers the children of one object and gives each number a name of the form `<base>-xxxxx`.
+/// Numbers the children of one object and maps each number to a name of the form `<base>-xxxxx`.
 ///
-/// The numbers count up from the highest among the children that exist, so a name comes back only after all later ones
-/// have gone. The suffix looks random (each owner shuffles the numbers its own way) but can be read back, so the count
-/// needs to be stored nowhere, and two who count from the same children arrive at the same name.
+/// Numbering continues from the highest existing child, so a name is reused only after all later children are deleted.
+/// The suffix looks random (each owner permutes the numbers differently) but can be decoded. So no counter has to be
+/// stored, and the same children always lead to the same next name.
 pub(crate) struct ChildNames {
     base: String,
     shift: u64,
     next: u64,
 }
 
-/// Numbers between the first children of two generations.
-const A_GENERATION: u64 = 1000;
+/// The distance between the first child numbers of two consecutive generations.
+const GENERATION_STRIDE: u64 = 1000;
 
-/// Coprime to 27⁵, so that multiplying by it shuffles the suffixes.
+/// Coprime to 27⁵, so that multiplying by it permutes the suffixes.
 const FACTOR: u64 = 8_868_101;
 
 impl ChildNames {
@@ -81,15 +82,15 @@ impl ChildNames {
         Self { base, shift, next }
     }
 
-    /// The children of each generation of their owner have other names than those before, even if these are gone: who keeps logs by name
-    /// does not mix them.
+    /// Gives the children of each owner generation new names, even if the earlier children are deleted, so that log
+    /// collectors keyed by name do not confuse them.
     #[must_use]
     pub(crate) fn of_generation(self, generation: i64) -> Self {
         let before = u64::try_from(generation.saturating_sub(1)).unwrap_or(0);
-        Self { next: self.next.max(before.saturating_mul(A_GENERATION) % SUFFIXES), ..self }
+        Self { next: self.next.max(before.saturating_mul(GENERATION_STRIDE) % SUFFIXES), ..self }
     }
 
-    /// The next `count` names, passing over those taken.
+    /// Returns the next `count` names, skipping those that are taken.
     pub(crate) fn take(mut self, count: usize, taken: &dyn Fn(&str) -> bool) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         while names.len() < count {
@@ -104,7 +105,7 @@ impl ChildNames {
     }
 }
 
-/// The number that undoes multiplication by `factor`: Euclid's algorithm, extended.
+/// Returns the modular inverse of `factor`, by the extended Euclidean algorithm.
 fn inverse(factor: u64, modulus: u64) -> u64 {
     let signed = |n: u64| i64::try_from(n).expect("27⁵ fits");
     let (mut r, mut next_r) = (signed(modulus), signed(factor % modulus));
@@ -114,7 +115,7 @@ fn inverse(factor: u64, modulus: u64) -> u64 {
         (t, next_t) = (next_t, t - quotient * next_t);
         (r, next_r) = (next_r, r - quotient * next_r);
     }
-    u64::try_from(t.rem_euclid(signed(modulus))).expect("not negative")
+    u64::try_from(t.rem_euclid(signed(modulus))).expect("rem_euclid is never negative")
 }
 
 #[cfg(test)]
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_count_on_from_the_children_that_exist() {
+    fn names_continue_after_existing_children() {
         let first = ChildNames::after("web", "u1", [].into_iter()).take(3, &|_| false);
         assert_eq!(first.len(), 3);
         let all = first.iter().map(String::as_str);
@@ -131,34 +132,34 @@ mod tests {
     }
 
     #[test]
-    fn the_same_children_give_the_same_names() {
-        let of =
+    fn generated_names_are_deterministic_for_the_same_children() {
+        let next_names =
             |uid: &str, children: &[&str]| ChildNames::after("web", uid, children.iter().copied()).take(2, &|_| false);
-        assert_eq!(of("u1", &["web-foreign", "web-bbbbb"]), of("u1", &["web-bbbbb"]));
-        assert_ne!(of("u1", &[]), of("u2", &[]));
+        assert_eq!(next_names("u1", &["web-foreign", "web-bbbbb"]), next_names("u1", &["web-bbbbb"]));
+        assert_ne!(next_names("u1", &[]), next_names("u2", &[]));
     }
 
     #[test]
-    fn who_is_scaled_down_and_back_has_other_children() {
-        let of = |generation: i64, children: &[&str]| {
+    fn new_generation_does_not_reuse_names() {
+        let next_names = |generation: i64, children: &[&str]| {
             let names = ChildNames::after("web", "u1", children.iter().copied());
             names.of_generation(generation).take(3, &|_| false)
         };
-        assert_eq!(of(0, &[]), of(1, &[]));
-        assert!(of(3, &[]).is_disjoint(&of(1, &[])));
+        assert_eq!(next_names(0, &[]), next_names(1, &[]));
+        assert!(next_names(3, &[]).is_disjoint(&next_names(1, &[])));
         let first = ChildNames::after("web", "u1", [].into_iter()).take(1, &|_| false).pop_first().unwrap();
-        assert!(of(3, &[&first]).is_disjoint(&of(1, &[])), "one has stayed");
+        assert!(next_names(3, &[&first]).is_disjoint(&next_names(1, &[])), "with one earlier child remaining");
     }
 
     #[test]
-    fn taken_names_are_passed_over() {
+    fn taken_names_are_skipped() {
         let first = ChildNames::after("web", "u1", [].into_iter()).take(1, &|_| false);
         let next = ChildNames::after("web", "u1", [].into_iter()).take(1, &|name| first.contains(name));
         assert!(next.is_disjoint(&first));
     }
 
     #[test]
-    fn a_child_of_one_thing_keeps_its_name_until_that_is_taken() {
+    fn keyed_child_name_is_stable_unless_taken() {
         let first = child_for("log", "u1", "n1", &|_| false);
         assert_eq!(child_for("log", "u1", "n1", &|_| false), first);
         assert_ne!(child_for("log", "u1", "n2", &|_| false), first);
@@ -166,15 +167,15 @@ mod tests {
     }
 
     #[test]
-    fn a_long_name_is_cut_so_that_a_suffix_can_follow() {
+    fn long_name_is_truncated_to_fit_the_suffix() {
         let long = format!("{}.example", "a".repeat(56));
-        assert_eq!(stem(&long, SUFFIX_LENGTH), "a".repeat(56), "no part of a name ends with a dot and a dash");
+        assert_eq!(stem(&long, SUFFIX_LENGTH), "a".repeat(56), "the suffix must not follow a dot");
         let name = child_for(&"b".repeat(80), "u1", "n1", &|_| false);
-        assert_eq!(name.len(), LONGEST);
+        assert_eq!(name.len(), MAX_NAME_LEN);
     }
 
     #[test]
-    fn suffixes_read_back() {
+    fn suffixes_round_trip() {
         for number in [0, 1, 26, 27, SUFFIXES - 1] {
             assert_eq!(decode(&encode(number, SUFFIX_LENGTH)), Some(number));
         }

@@ -1,38 +1,40 @@
-//! The two clocks a decision may look at.
+//! The two clocks that controllers may use.
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-/// Now, on both clocks.
+pub use crate::compat::deprecated_time_aliases::*;
+
+/// The current time on both clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
-    /// The wall clock, for what is written into objects and read from them. It may jump.
+pub struct ClockReading {
+    /// The wall clock, for timestamps in objects. It may jump.
     pub wall: Timestamp,
-    /// Time since this leader began, for silences and waits that must not be cut short by a jump. What it spent standing still, or
-    /// without a majority, does not count.
+    /// The time since this leader started, for heartbeat ages and delays that a clock jump must not shorten. Excludes
+    /// time during which the process was paused or had no quorum.
     pub uptime: Duration,
 }
 
-impl Moment {
-    /// How long until `after` has passed since `since`; `None` if it has.
+impl ClockReading {
+    /// Returns the time left until `after` has elapsed since `since`, or `None` if it already has.
     pub fn until(&self, since: Timestamp, after: Duration) -> Option<Duration> {
-        let left = SignedDuration::try_from(after).ok()? - self.wall.duration_since(since);
-        Duration::try_from(left).ok().filter(|left| !left.is_zero())
+        let remaining = SignedDuration::try_from(after).ok()? - self.wall.duration_since(since);
+        Duration::try_from(remaining).ok().filter(|remaining| !remaining.is_zero())
     }
 
-    /// The wall clock cut to whole seconds, as metadata has it.
+    /// Returns the wall clock truncated to seconds, the precision of metadata timestamps.
     pub fn whole_seconds(&self) -> Timestamp {
         Timestamp::from_second(self.wall.as_second()).unwrap_or(self.wall)
     }
 
-    /// The same as text.
-    pub fn stamp(&self) -> String {
+    /// Formats [`Self::whole_seconds`] as RFC 3339.
+    pub fn rfc3339(&self) -> String {
         self.whole_seconds().to_string()
     }
 }
 
-/// Reads a time of metadata or status.
+/// Parses a timestamp from metadata or status.
 pub fn parse(text: &str) -> Option<Timestamp> {
     text.parse().ok()
 }

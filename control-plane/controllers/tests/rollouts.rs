@@ -1,6 +1,7 @@
-//! A Deployment in a closed loop, as chance has it: no decision takes away a pod that is missed, and none too many are left.
+//! Property test of a Deployment under random events: the controllers never exceed `maxUnavailable`, and settle within
+//! `maxSurge`.
 
-// A test may fail where it stands.
+// Tests may panic on unexpected errors.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -13,29 +14,30 @@ use xebec_controllers::{ObjectRef, Resource};
 
 const READY: &str = "/status/conditions/0/status";
 
-/// What may happen to a Deployment.
+/// A random event.
 #[derive(Clone, Debug)]
-enum Chance {
+enum RandomEvent {
     Image(u8),
-    /// It comes when all is well: in the midst of a roll-over every template keeps its share, whether its pods work or not.
+    /// Applied only once the Deployment is healthy: during a rollout, proportional scaling preserves each template's
+    /// share, whether or not its pods work.
     Replicas(usize),
-    /// A pod that runs becomes unready, fails, or is deleted by somebody.
-    Sickens(usize),
+    /// A running pod becomes unready, fails or is deleted.
+    BecomesUnready(usize),
     Fails(usize),
     Deleted(usize),
     Election,
     Time(usize),
 }
 
-fn chance() -> impl Strategy<Value = Chance> {
+fn random_event() -> impl Strategy<Value = RandomEvent> {
     prop_oneof![
-        (1..4_u8).prop_map(Chance::Image),
-        (1..7_usize).prop_map(Chance::Replicas),
-        (0..7_usize).prop_map(Chance::Sickens),
-        (0..7_usize).prop_map(Chance::Fails),
-        (0..7_usize).prop_map(Chance::Deleted),
-        Just(Chance::Election),
-        (1..4_usize).prop_map(Chance::Time),
+        (1..4_u8).prop_map(RandomEvent::Image),
+        (1..7_usize).prop_map(RandomEvent::Replicas),
+        (0..7_usize).prop_map(RandomEvent::BecomesUnready),
+        (0..7_usize).prop_map(RandomEvent::Fails),
+        (0..7_usize).prop_map(RandomEvent::Deleted),
+        Just(RandomEvent::Election),
+        (1..4_usize).prop_map(RandomEvent::Time),
     ]
 }
 
@@ -55,32 +57,35 @@ fn is_ready(pod: &Value) -> bool {
     pod.pointer(READY).is_some_and(|status| status == "True")
 }
 
-/// The pods that are there to stay.
+/// Returns the pods that have not failed and are not being deleted.
 fn active(cluster: &Cluster) -> Vec<&Value> {
-    let stays = |pod: &&Value| pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] != "Failed";
-    cluster.all(Resource::PODS).into_iter().filter(stays).collect()
+    let is_active = |pod: &&Value| pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] != "Failed";
+    cluster.all(Resource::PODS).into_iter().filter(is_active).collect()
 }
 
 fn ready(cluster: &Cluster) -> usize {
     active(cluster).into_iter().filter(|pod| is_ready(pod)).count()
 }
 
-/// Carries out whatever is due. A quarter of the replicas may be missing at any time, and a quarter too many in the end: on the way there,
-/// one ReplicaSet may make its pods before another deletes its own.
-fn act(cluster: &mut Cluster) {
+/// Reconciles until no key is due. At most a quarter of the replicas may be unavailable at any time. The surge limit of
+/// a quarter is checked only at the end, because one ReplicaSet may create its pods before another deletes its own.
+fn reconcile_all(cluster: &mut Cluster) {
     while let Some(key) = cluster.due.pop_first() {
         let before = ready(cluster);
-        let actions = cluster.look(&key).actions;
-        cluster.carry_out(&key, &actions);
-        let (left, wanted) = (ready(cluster), replicas(cluster));
-        assert!(left >= before.min(wanted - wanted / 4), "{left} of {wanted} are left by {key}: {actions:?}");
+        let actions = cluster.reconcile_key(&key).actions;
+        cluster.apply_actions(&key, &actions);
+        let (ready_after, desired) = (ready(cluster), replicas(cluster));
+        assert!(
+            ready_after >= before.min(desired - desired / 4),
+            "only {ready_after} of {desired} pods are ready after {key}: {actions:?}"
+        );
     }
-    let (all, wanted) = (active(cluster).len(), replicas(cluster));
-    assert!(all <= wanted + wanted.div_ceil(4), "{all} are there for {wanted}");
+    let (active_count, desired) = (active(cluster).len(), replicas(cluster));
+    assert!(active_count <= desired + desired.div_ceil(4), "{active_count} pods exist for {desired} replicas");
 }
 
-/// What scheduler and nodes do: a pod is bound, runs, or goes.
-fn serve(cluster: &mut Cluster) {
+/// Simulates the scheduler and the nodes: binds, starts or removes each pod.
+fn simulate_nodes(cluster: &mut Cluster) {
     let pods: Vec<Value> = cluster.all(Resource::PODS).into_iter().cloned().collect();
     for pod in pods {
         let name = reference(&pod);
@@ -89,67 +94,67 @@ fn serve(cluster: &mut Cluster) {
         } else if pod["spec"]["nodeName"].is_null() {
             cluster.edit(&name, json!({"spec": {"nodeName": "n1"}}));
         } else if pod["status"]["phase"].is_null() {
-            cluster.edit(&name, runs("True"));
+            cluster.edit(&name, running_status("True"));
         }
     }
 }
 
-fn runs(ready: &str) -> Value {
+fn running_status(ready: &str) -> Value {
     json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}})
 }
 
 fn pass(cluster: &mut Cluster, seconds: usize) {
     for _ in 0..seconds {
-        cluster.pass(1, |cluster| {
-            let key = cluster.world.heard("n1", at(cluster.now).uptime);
+        cluster.advance_time(1, |cluster| {
+            let key = cluster.state.record_heartbeat("n1", at(cluster.now).uptime);
             cluster.due.extend(key);
-            serve(cluster);
-            act(cluster);
+            simulate_nodes(cluster);
+            reconcile_all(cluster);
         });
     }
 }
 
-/// Pods recover, until there are as many as are wanted, and all are of the newest template.
+/// Makes pods ready until the desired number run the latest template.
 fn recover(cluster: &mut Cluster) {
     for _ in 0..60 {
-        let (image, wanted) = (&spec(cluster)["template"]["spec"]["containers"][0]["image"], replicas(cluster));
-        let is_well = |pod: &&Value| is_ready(pod) && pod["spec"]["containers"][0]["image"] == *image;
+        let (image, desired) = (&spec(cluster)["template"]["spec"]["containers"][0]["image"], replicas(cluster));
+        let is_updated_and_ready = |pod: &&Value| is_ready(pod) && pod["spec"]["containers"][0]["image"] == *image;
         let pods = active(cluster);
-        if pods.len() == wanted && pods.iter().all(is_well) {
+        if pods.len() == desired && pods.iter().all(is_updated_and_ready) {
             return;
         }
-        let sick = pods.into_iter().filter(|pod| pod.pointer(READY).is_some_and(|status| status == "False"));
-        let sick: Vec<ObjectRef> = sick.map(reference).collect();
-        sick.iter().for_each(|pod| cluster.edit(pod, runs("True")));
-        act(cluster);
+        let unready = pods.into_iter().filter(|pod| pod.pointer(READY).is_some_and(|status| status == "False"));
+        let unready: Vec<ObjectRef> = unready.map(reference).collect();
+        unready.iter().for_each(|pod| cluster.edit(pod, running_status("True")));
+        reconcile_all(cluster);
         pass(cluster, 1);
     }
-    panic!("the Deployment does not get its pods: {:#?}", cluster.all(Resource::PODS));
+    panic!("the Deployment did not become ready: {:#?}", cluster.all(Resource::PODS));
 }
 
-fn happen(cluster: &mut Cluster, chance: &Chance) {
+fn apply_event(cluster: &mut Cluster, event: &RandomEvent) {
     let running = active(cluster).into_iter().filter(|pod| pod["status"]["phase"] == "Running");
     let running: Vec<ObjectRef> = running.map(reference).collect();
     let pod = |index: usize| running.get(index).into_iter();
-    match *chance {
-        Chance::Image(number) => {
+    match *event {
+        RandomEvent::Image(number) => {
             let containers = json!([{"name": "main", "image": format!("shop:{number}")}]);
             cluster.edit(&web(), json!({"spec": {"template": {"spec": {"containers": containers}}}}));
         }
-        Chance::Replicas(replicas) => {
+        RandomEvent::Replicas(replicas) => {
             recover(cluster);
             cluster.edit(&web(), json!({"spec": {"replicas": replicas}}));
         }
-        Chance::Sickens(index) => pod(index).for_each(|pod| cluster.edit(pod, runs("False"))),
-        Chance::Fails(index) => {
+        RandomEvent::BecomesUnready(index) => pod(index).for_each(|pod| cluster.edit(pod, running_status("False"))),
+        RandomEvent::Fails(index) => {
             let failed = json!({"status": {"phase": "Failed", "conditions": null}});
             pod(index).for_each(|pod| cluster.edit(pod, failed.clone()));
         }
-        Chance::Deleted(index) => pod(index).for_each(|pod| cluster.delete(pod, None, None)),
-        Chance::Election => cluster.take_over(),
-        Chance::Time(seconds) => pass(cluster, seconds),
+        RandomEvent::Deleted(index) => pod(index).for_each(|pod| cluster.delete(pod, None, None)),
+        RandomEvent::Election => cluster.elect_new_leader(),
+        RandomEvent::Time(seconds) => pass(cluster, seconds),
     }
-    act(cluster);
+    reconcile_all(cluster);
 }
 
 proptest! {
@@ -158,10 +163,10 @@ proptest! {
     })]
 
     #[test]
-    fn whatever_happens_no_more_pods_are_missing_than_may_be(chances in prop::collection::vec(chance(), 1..16)) {
+    fn random_events_never_exceed_max_unavailable(events in prop::collection::vec(random_event(), 1..16)) {
         let mut cluster = Cluster::of([namespace("default"), node("n1", "True"), deployment("web", 4, "shop:1")]);
         recover(&mut cluster);
-        chances.iter().for_each(|chance| happen(&mut cluster, chance));
+        events.iter().for_each(|event| apply_event(&mut cluster, event));
         recover(&mut cluster);
     }
 }

@@ -1,27 +1,27 @@
-//! How many pods a second the scheduler decides, without an API around it: the last part of `cargo xtask bench scheduler`.
+//! Measures scheduling decisions per second, without the API server: the last part of `cargo xtask bench scheduler`.
 //!
-//! 5,000 nodes in ten zones, with 30 pods on each. Pods come in batches, as the leader hands them out.
+//! The cluster has 5,000 nodes in ten zones, with 30 pods on each. Pods are scheduled in batches, as on the leader.
 
-// It measures, and speaks to people.
+// A benchmark reads the clock and prints its results.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::unwrap_used)]
 
 use std::time::Instant;
 
 use serde_json::{Value, json};
-use xebec_api::Object;
+use xebec_model::Object;
 use xebec_scheduler::{Candidate, Decision, Snapshot};
 
-/// That of masters: where nodes lie in memory decides how quickly they are ranked.
+/// The same allocator as the masters use, because the memory layout of nodes affects ranking speed.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 const NODES: usize = 5000;
-const PODS_A_NODE: usize = 30;
+const PODS_PER_NODE: usize = 30;
 const WORKLOADS: usize = 500;
 const MEASURED: usize = 5000;
 const BATCH: usize = 128;
-/// Pods a second, whatever they ask for.
-const REQUIRED: f64 = 10_000.0;
+/// The required pods per second, for every pod shape.
+const REQUIRED_RATE: f64 = 10_000.0;
 const HOST: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
 
@@ -55,19 +55,19 @@ fn containers(cpu: &str) -> Value {
     json!([{"name": "main", "resources": {"requests": {"cpu": cpu, "memory": "100Mi"}}}])
 }
 
-/// What is there already, made once for all shapes.
-struct Present {
+/// The existing nodes and pods, built once for all pod shapes.
+struct BaseCluster {
     nodes: Vec<Object>,
     pods: Vec<Object>,
 }
 
-impl Present {
-    fn make() -> Present {
+impl BaseCluster {
+    fn build() -> BaseCluster {
         let placed = |number: usize| {
             let spec = json!({"nodeName": format!("node-{:04}", number % NODES)});
-            pod(&format!("old-{number}"), &format!("old-{}", number / PODS_A_NODE % WORKLOADS), &spec)
+            pod(&format!("old-{number}"), &format!("old-{}", number / PODS_PER_NODE % WORKLOADS), &spec)
         };
-        Present { nodes: (0..NODES).map(node).collect(), pods: (0..NODES * PODS_A_NODE).map(placed).collect() }
+        BaseCluster { nodes: (0..NODES).map(node).collect(), pods: (0..NODES * PODS_PER_NODE).map(placed).collect() }
     }
 
     fn snapshot(&self) -> Snapshot {
@@ -82,12 +82,12 @@ impl Present {
     }
 }
 
-/// What the pods of a workload ask for, told how to select them.
-type Spec = fn(Value) -> Value;
+/// Builds a workload's pod spec, given the label selector for its own pods.
+type SpecBuilder = fn(Value) -> Value;
 
-/// Gives the pods a second. Each workload has the next of `specs`.
-fn measure(present: &Present, shape: &str, workloads: usize, specs: &[Spec]) -> f64 {
-    let mut snapshot = present.snapshot();
+/// Returns the pods scheduled per second. The workloads use `specs` in rotation.
+fn measure(base: &BaseCluster, shape: &str, workloads: usize, specs: &[SpecBuilder]) -> f64 {
+    let mut snapshot = base.snapshot();
     let pod = |number: usize| {
         let workload = number % workloads;
         let app = format!("new-{workload}");
@@ -96,9 +96,9 @@ fn measure(present: &Present, shape: &str, workloads: usize, specs: &[Spec]) -> 
     };
     let pods: Vec<Object> = (0..MEASURED).map(pod).collect();
     let candidates: Vec<Candidate<'_>> = pods.iter().map(|pod| Candidate::new(pod).unwrap()).collect();
-    let begin = Instant::now();
+    let start = Instant::now();
     let decisions: Vec<Decision> = candidates.chunks(BATCH).flat_map(|batch| snapshot.schedule(batch)).collect();
-    let rate = MEASURED as f64 / begin.elapsed().as_secs_f64();
+    let rate = MEASURED as f64 / start.elapsed().as_secs_f64();
     let has_node = |decision: &&Decision| matches!(decision, Decision::Bind { .. } | Decision::Preempt { .. });
     let placed = decisions.iter().filter(has_node).count();
     println!("{shape:<28} {rate:>9.0} pods/s   {placed} of {MEASURED} placed");
@@ -115,42 +115,42 @@ fn node_affinity(_: Value) -> Value {
     json!({"affinity": {"nodeAffinity": required}})
 }
 
-fn affinity(own: Value) -> Value {
-    json!({"affinity": {"podAffinity": required(ZONE, &own)}})
+fn affinity(selector: Value) -> Value {
+    json!({"affinity": {"podAffinity": required(ZONE, &selector)}})
 }
 
-fn anti_affinity(own: Value) -> Value {
-    json!({"affinity": {"podAntiAffinity": required(HOST, &own)}})
+fn anti_affinity(selector: Value) -> Value {
+    json!({"affinity": {"podAntiAffinity": required(HOST, &selector)}})
 }
 
-fn required(key: &str, own: &Value) -> Value {
-    json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": key, "labelSelector": own}]})
+fn required(key: &str, selector: &Value) -> Value {
+    json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": key, "labelSelector": selector}]})
 }
 
-fn spread(own: Value) -> Value {
-    let over = |key: &str| json!({"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": own});
-    json!({"topologySpreadConstraints": [over(ZONE), over(HOST)]})
+fn spread(selector: Value) -> Value {
+    let spread_over = |key: &str| json!({"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector});
+    json!({"topologySpreadConstraints": [spread_over(ZONE), spread_over(HOST)]})
 }
 
-/// A little more than is free on any node, so that a pod must go.
+/// Requests slightly more CPU than any node has free, so that a pod must be preempted.
 fn preempting(_: Value) -> Value {
     json!({"priority": 1000, "containers": containers("29100m")})
 }
 
 fn main() {
-    println!("{NODES} nodes, {} pods on them", NODES * PODS_A_NODE);
-    let present = Present::make();
+    println!("{NODES} nodes, {} pods on them", NODES * PODS_PER_NODE);
+    let base = BaseCluster::build();
     let rates = [
-        measure(&present, "basic", 1, &[basic]),
-        measure(&present, "basic, 50 workloads", 50, &[basic]),
-        measure(&present, "node affinity", 1, &[node_affinity]),
-        measure(&present, "spread over zones and hosts", 1, &[spread]),
-        measure(&present, "required affinity, zone", 1, &[affinity]),
-        measure(&present, "required anti-affinity, host", 1, &[anti_affinity]),
-        measure(&present, "preemption", 1, &[preempting]),
-        measure(&present, "mixed, 50 workloads", 50, &[basic, node_affinity, spread, affinity, anti_affinity]),
+        measure(&base, "basic", 1, &[basic]),
+        measure(&base, "basic, 50 workloads", 50, &[basic]),
+        measure(&base, "node affinity", 1, &[node_affinity]),
+        measure(&base, "spread over zones and hosts", 1, &[spread]),
+        measure(&base, "required affinity, zone", 1, &[affinity]),
+        measure(&base, "required anti-affinity, host", 1, &[anti_affinity]),
+        measure(&base, "preemption", 1, &[preempting]),
+        measure(&base, "mixed, 50 workloads", 50, &[basic, node_affinity, spread, affinity, anti_affinity]),
     ];
     let slowest = rates.into_iter().fold(f64::INFINITY, f64::min);
-    let mark = if slowest >= REQUIRED { '✓' } else { '✗' };
-    println!("the slowest: {slowest:.0} pods/s (≥ {REQUIRED:.0} {mark})");
+    let mark = if slowest >= REQUIRED_RATE { '✓' } else { '✗' };
+    println!("the slowest: {slowest:.0} pods/s (≥ {REQUIRED_RATE:.0} {mark})");
 }

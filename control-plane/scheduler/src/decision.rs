@@ -1,146 +1,133 @@
-//! What comes out: a node, or the reasons why there is none.
+//! The scheduler's output: a node for a pod, or the reasons why none fits.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Where one pod goes.
+/// The scheduling decision for one pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// It goes to this node, and the snapshot counts it there from now on.
-    Bind {
-        /// The node's name.
-        node: Arc<str>,
-    },
-    /// No node would have it now.
+    /// Bind the pod to this node. The snapshot counts it there from now on.
+    Bind { node: Arc<str> },
+    /// No node fits now.
     Unfit {
-        /// Pods with the same number fit, or do not, for the same reasons.
+        /// Pods with the same class number fit, or fail to fit, for the same reasons.
         class: u64,
-        /// Why.
+        /// Why the pod fits no node.
         why: Arc<Unfit>,
     },
-    /// It is to go to this node, which is kept for it, once these have gone, and whoever is on the way out already.
+    /// Nominate this node and reserve it for the pod. It fits once the victims, and any pods already terminating, are
+    /// removed.
     Preempt {
-        /// The node's name.
         node: Arc<str>,
-        /// Less important pods that must go.
+        /// The lower-priority pods to preempt.
         victims: Vec<Victim>,
-        /// Why it has no node yet.
+        /// Why the pod does not fit yet.
         why: Arc<Unfit>,
     },
-    /// It waits on until those have gone who make room for it.
+    /// The pod keeps waiting for the victims of its preemption to terminate.
     Wait,
 }
 
-/// A pod that must go for a more important one.
+/// A pod to preempt in favour of a higher-priority pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Victim {
-    /// Its uid.
     pub uid: Arc<str>,
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
-/// What a change means for pods that found no node.
+/// How a cluster change may affect unschedulable pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Effect {
-    /// A pod that found no node still finds none.
+pub enum ChangeEffect {
+    /// Unschedulable pods remain unschedulable.
     None,
-    /// A pod has come to a node: who looks for company may have found it.
+    /// A pod was added to a node, which may satisfy pod affinity or topology spread.
     PodCame,
-    /// A pod has gone from one: there may be room.
+    /// A pod was removed from a node, which may free resources.
     PodGone,
-    /// Devices that may be claimed are free, or there are others.
+    /// Claimable devices were released or changed.
     DeviceFree,
-    /// Anything may be different.
+    /// Any pod may fit now.
     MayFit,
 }
 
-/// Why one node would not have a pod.
+/// Why a pod does not fit on one node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// It is cordoned.
+    /// The node is cordoned.
     Unschedulable,
-    /// It does not report that it is ready.
+    /// The node is not ready.
     NotReady,
-    /// The pod names another node.
+    /// The pod requests a different node by name.
     NodeName,
-    /// The pod does not accept a taint.
-    Taint {
-        /// The taint's key.
-        key: String,
-        /// Its value.
-        value: String,
-    },
-    /// Its labels do not satisfy node selector or node affinity.
+    /// The pod does not tolerate this taint.
+    Taint { key: String, value: String },
+    /// The node's labels do not match the pod's node selector or node affinity.
     Selector,
-    /// Its labels do not satisfy the node affinity that all pods of the scheduler's name have.
+    /// The node's labels do not match the scheduler profile's `addedAffinity`.
     AddedAffinity,
-    /// It cannot give the pod users of its own.
+    /// The node does not support user namespaces.
     NoOwnUsers,
-    /// A volume of the pod cannot be had there.
+    /// A volume of the pod is not accessible from the node.
     VolumeElsewhere,
-    /// It is not in the zone that a volume of the pod names.
+    /// The node is not in the zone of one of the pod's volumes.
     VolumeZone,
-    /// There is no volume for a claim of the pod, and none can be made there.
+    /// A claim of the pod has no matching volume, and none can be provisioned on the node.
     NoVolume,
-    /// A volume for a claim of the pod could be made there, and the storage driver lacks the room.
+    /// A volume could be provisioned on the node, but the CSI driver lacks the capacity.
     NoStorage,
-    /// It can have no more volumes of a storage driver.
+    /// The node has reached a CSI driver's volume limit.
     TooManyVolumes,
-    /// Another pod has a claim of the pod for itself.
+    /// Another pod uses one of the pod's `ReadWriteOncePod` claims.
     ClaimInUse,
-    /// The devices of a claim of the pod cannot be had there.
+    /// The devices allocated to one of the pod's claims are not accessible from the node.
     DevicesElsewhere,
-    /// There are no devices for the claims of the pod.
+    /// No devices can be allocated for the pod's claims.
     NoDevices,
-    /// There are so many ways to give devices to the claims of the pod that nobody knows whether one will do.
+    /// The device search was abandoned because there are too many combinations.
     DevicesUnknown,
-    /// No node at all will do yet, for this reason.
+    /// No node can fit yet, for this node-independent reason.
     Everywhere(String),
-    /// A host port is taken.
+    /// A host port is in use.
     HostPorts,
-    /// Too many pods of its like are near, and fewer elsewhere.
+    /// Placing the pod there would exceed a topology spread constraint's `maxSkew`.
     TopologySpread,
-    /// It lacks a label that the pod is to be spread by.
+    /// The node lacks the topology key of a spread constraint.
     TopologyLabel,
-    /// The pods that the pod must be near are not.
+    /// The pod's required affinity is not satisfied.
     PodAffinity,
-    /// Pods that it must not be near are.
+    /// The pod's required anti-affinity is violated.
     PodAntiAffinity,
-    /// Pods are near that must not have it near them.
+    /// The required anti-affinity of an existing pod is violated.
     ExistingAntiAffinity,
-    /// Its pods are as many as it takes.
+    /// The node has reached its pod limit.
     TooManyPods,
-    /// Too little is left of a resource.
-    Insufficient {
-        /// The resource's name.
-        resource: String,
-    },
-    /// Even if pods went from it, it would not have the pod.
+    /// The node has too little of this resource left.
+    Insufficient { resource: String },
+    /// The pod would not fit even after preemption.
     NoHelp,
-    /// No pod on it is less important.
+    /// The node has no pods of lower priority.
     NoVictims,
 }
 
 impl Reason {
-    /// Whether it may be gone after such a change.
-    pub fn is_helped_by(&self, effect: Effect) -> bool {
+    /// Whether such a change may resolve this reason.
+    pub fn is_helped_by(&self, effect: ChangeEffect) -> bool {
         match effect {
-            Effect::None => false,
-            Effect::PodCame => matches!(self, Self::PodAffinity | Self::TopologySpread),
-            Effect::DeviceFree => matches!(self, Self::NoDevices | Self::DevicesUnknown),
-            Effect::PodGone => self.is_about_pods() || matches!(self, Self::PodAffinity | Self::TooManyVolumes),
-            Effect::MayFit => true,
+            ChangeEffect::None => false,
+            ChangeEffect::PodCame => matches!(self, Self::PodAffinity | Self::TopologySpread),
+            ChangeEffect::DeviceFree => matches!(self, Self::NoDevices | Self::DevicesUnknown),
+            ChangeEffect::PodGone => self.is_about_pods() || matches!(self, Self::PodAffinity | Self::TooManyVolumes),
+            ChangeEffect::MayFit => true,
         }
     }
 
-    /// Whether it is because of the pods that are there.
+    /// Whether the reason is caused by the pods on the node or near it.
     pub(crate) fn is_about_pods(&self) -> bool {
-        let room = matches!(self, Self::HostPorts | Self::TooManyPods | Self::Insufficient { .. } | Self::ClaimInUse);
-        room || matches!(self, Self::TopologySpread | Self::PodAntiAffinity | Self::ExistingAntiAffinity)
+        let is_capacity =
+            matches!(self, Self::HostPorts | Self::TooManyPods | Self::Insufficient { .. } | Self::ClaimInUse);
+        is_capacity || matches!(self, Self::TopologySpread | Self::PodAntiAffinity | Self::ExistingAntiAffinity)
     }
 }
 
@@ -182,44 +169,45 @@ impl fmt::Display for Reason {
     }
 }
 
-/// How many nodes gave each reason.
+/// The number of nodes for each reason.
 pub type Reasons = BTreeMap<Reason, usize>;
 
-/// What came of making room.
+/// The result of the preemption attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Preemption {
-    /// Room is being made.
+    /// Preemption is under way.
     #[default]
     Succeeds,
     /// The pod's `preemptionPolicy` is `Never`.
     Never,
-    /// The scheduler makes none under this name.
+    /// Preemption is disabled in the scheduler profile.
     Off,
-    /// On no node would it help.
+    /// Preemption would not help on any node.
     Fails(Reasons),
 }
 
-/// Why no node fits, counted over all nodes. Displays as kube-scheduler says it.
+/// Why no node fits, counted over all nodes. Displays in kube-scheduler's format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unfit {
-    /// Number of nodes looked at.
+    /// The number of nodes considered.
     pub nodes: usize,
-    /// Why they would not have it.
+    /// Why the pod does not fit on them.
     pub reasons: Reasons,
-    /// Why none can be made to.
+    /// Whether preemption can make it fit, and if not, why.
     pub preemption: Preemption,
 }
 
 impl Unfit {
-    /// None of so many nodes will do yet, whatever they offer and whoever went from them.
-    pub fn everywhere(nodes: usize, why: String) -> Self {
+    /// Returns the result for a pod that fits none of the `nodes`, for a reason that neither their capacity nor
+    /// preemption can change.
+    pub fn everywhere(nodes: usize, message: String) -> Self {
         let preemption = Preemption::Fails(Reasons::from([(Reason::NoHelp, nodes)]));
-        Self { nodes, reasons: Reasons::from([(Reason::Everywhere(why), nodes)]), preemption }
+        Self { nodes, reasons: Reasons::from([(Reason::Everywhere(message), nodes)]), preemption }
     }
 
     /// Whether the pod may fit after such a change.
-    pub fn is_helped_by(&self, effect: Effect) -> bool {
-        effect == Effect::MayFit || self.reasons.keys().any(|reason| reason.is_helped_by(effect))
+    pub fn is_helped_by(&self, effect: ChangeEffect) -> bool {
+        effect == ChangeEffect::MayFit || self.reasons.keys().any(|reason| reason.is_helped_by(effect))
     }
 }
 
@@ -228,16 +216,16 @@ impl fmt::Display for Unfit {
         if self.nodes == 0 {
             return f.write_str("no nodes available to schedule pods");
         }
-        f.write_str(&sentence(self.nodes, &self.reasons))?;
+        f.write_str(&format_reasons(self.nodes, &self.reasons))?;
         match &self.preemption {
             Preemption::Succeeds | Preemption::Off => Ok(()),
             Preemption::Never => f.write_str(" preemption: not eligible due to preemptionPolicy=Never."),
-            Preemption::Fails(reasons) => write!(f, " preemption: {}", sentence(self.nodes, reasons)),
+            Preemption::Fails(reasons) => write!(f, " preemption: {}", format_reasons(self.nodes, reasons)),
         }
     }
 }
 
-fn sentence(nodes: usize, reasons: &Reasons) -> String {
+fn format_reasons(nodes: usize, reasons: &Reasons) -> String {
     let part = |(reason, count): (&Reason, &usize)| match reason {
         Reason::Everywhere(why) => why.clone(),
         reason => format!("{count} {reason}"),

@@ -1,51 +1,71 @@
-//! Which pod goes to which node.
+//! The scheduler: decides which node each pod runs on.
 //!
-//! A [`Snapshot`] holds what the scheduler must know of the cluster and is kept true by changes, one node or pod at a
-//! time. [`Snapshot::schedule`] takes a batch of waiting pods and says for each the node it goes to, or why none would have it, in the
-//! words kube-scheduler uses, and who would have to go for it.
+//! A [`Snapshot`] holds the scheduler's view of the cluster and is updated incrementally, one node or pod at a time.
+//! [`Snapshot::schedule`] takes a batch of pending pods and returns for each its node, or the reasons why no node fits,
+//! in kube-scheduler's wording, and any pods to preempt.
 //!
 //! ```text
-//!  Node, Pod changes ──▶ Snapshot ──▶ filter/ (may it?) ──▶ score/ (how well?) ──┐
-//!                           │                                                    ├─▶ Ranking ──▶ Decision
-//!                           └──▶ Census ──▶ Term (rules over many nodes) ────────┘      │
-//!                                                                  preemption ◀─ none ──┘
+//!  Node, Pod changes ──▶ Snapshot ──▶ filter/ (feasible?) ──▶ score/ (how good?) ──┐
+//!                           │                                                      ├─▶ Ranking ──▶ Decision
+//!                           └──▶ pod counts ──▶ affinity and spread terms ─────────┘      │
+//!                                                                 preemption ◀─ no node ──┘
 //! ```
 //!
-//! # What makes it fast
-//! Pods that ask for the same things form one class. Its nodes are ranked once; from then on only those are looked at again that have
-//! changed, or whose pods have. Placing a thousand replicas on five thousand nodes costs one pass over the nodes and a thousand steps in an
-//! ordered set. What rules say of other pods is read from counts that are kept as pods come and go (`census.rs`), and nodes that such a
-//! rule cannot tell apart are judged together (`ranking.rs`).
+//! # Layout
+//!
+//! Each layer uses only those before it.
+//!
+//! 1. Input and output: `node`, `candidate`, `decision`.
+//! 2. Rules for one node: [`filter`], [`score`], `volumes`.
+//! 3. `cluster`: the nodes, their pods and the log of changes.
+//! 4. `ranking`, then `preemption`, then `classes`, which caches the results of both.
+//! 5. `schedule`: the steps for one pod.
+//! 6. `snapshot`: the public interface; and `devices`, which searches a snapshot's nodes for devices.
+//!
+//! # Why it is fast
+//!
+//! Pods with the same requirements form one class. The nodes are ranked once per class; after that, only nodes that
+//! changed, or whose pods changed, are evaluated again. Placing a thousand replicas on five thousand nodes costs one
+//! pass over the nodes and a thousand steps in an ordered set. Affinity and spread rules read counters that are updated
+//! as pods are added and removed (`cluster/pod_counts.rs`), and nodes that such a rule cannot distinguish are
+//! evaluated together (`ranking/`).
 //!
 //! # Absent on purpose
+//!
 //! No clock, no randomness, no IO: the same changes in the same order give the same placements.
 
-mod budgets;
-mod census;
-mod changes;
-mod classes;
-mod compared;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod decision;
-mod devices;
-mod domains;
-pub mod filter;
 mod node;
-mod peers;
-mod preemption;
-mod ranking;
-mod rows;
-mod schedule;
+pub mod profiles;
+
+mod candidate;
+mod cluster;
+pub mod filter;
 pub mod score;
-mod snapshot;
-mod term;
-mod topology;
+
+mod ranking;
 mod volumes;
 
-pub use budgets::Budget;
-pub use decision::{Decision, Effect, Preemption, Reason, Reasons, Unfit, Victim};
+mod preemption;
+
+mod classes;
+
+mod schedule;
+mod snapshot;
+
+mod devices;
+
+mod compat;
+
+pub use candidate::Candidate;
+pub use cluster::budgets::Budget;
+#[doc(hidden)]
+pub use compat::*;
+pub use decision::{ChangeEffect, Decision, Preemption, Reason, Reasons, Unfit, Victim};
 pub use devices::{DeviceClaimant, Devices, Grant, PodDeviceClaim};
 pub use node::NodeState;
-pub use schedule::Candidate;
 pub use snapshot::Snapshot;
-pub use volumes::{Choice, ClaimKey, Claimant, Volumes};
-pub use xebec_api::fit::{Demand, HostPort, Requirement, RequirementOperator, Resources, SelectorTerm};
+pub use volumes::{ClaimKey, VolumeChoice, VolumeClaimant, Volumes};
+pub use xebec_model::fit::{HostPort, PodRequirements, Requirement, RequirementOperator, Resources, SelectorTerm};

@@ -1,6 +1,6 @@
-//! Which node each pod gets, or why none: a file of `testdata` is a cluster, the pods that come, and where they go.
+//! Golden tests for pod placement. Each file in `testdata` describes a cluster, the pods to schedule, and the results.
 //!
-//! A line of a file is a node, a pod, or a change:
+//! Each line is a node, a pod or a change:
 //!
 //! ```text
 //! node n1 cpu=2 memory=4Gi pods=10 zone=a taint=dedicated:shop:NoSchedule not-ready cordoned
@@ -8,9 +8,9 @@
 //! gone web-1
 //! ```
 //!
-//! and after each pod stands what became of it. `UPDATE_EXPECT=1` writes that anew.
+//! The result follows each pod. `UPDATE_EXPECT=1` regenerates the results.
 
-// A test may fail where it stands, and reads its testdata.
+// Tests may panic on unexpected errors, and read their test data from disk.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 use std::collections::BTreeMap;
@@ -18,16 +18,16 @@ use std::fmt::Write;
 
 use expect_test::expect_file;
 use serde_json::{Value, json};
-use xebec_api::Object;
+use xebec_model::Object;
 use xebec_scheduler::{Candidate, Decision, Snapshot};
 
 fn check(name: &str) {
     let path = format!("{}/tests/testdata/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     let script = std::fs::read_to_string(&path).unwrap();
-    expect_file![path].assert_eq(&play(&script));
+    expect_file![path].assert_eq(&run_script(&script));
 }
 
-fn play(script: &str) -> String {
+fn run_script(script: &str) -> String {
     let mut snapshot = Snapshot::new();
     let mut out = String::new();
     for line in script.lines().filter(|line| !line.starts_with("  ")) {
@@ -42,14 +42,14 @@ fn play(script: &str) -> String {
             "gone" => {
                 snapshot.remove_pod(name);
             }
-            "pod" => pods(&mut snapshot, name, &rest, &mut out),
+            "pod" => schedule_pods(&mut snapshot, name, &rest, &mut out),
             _ => {}
         }
     }
     out
 }
 
-/// The pod of this name; of its name, too, is its uid.
+/// Returns the pod as an object with this name, which is also its UID.
 fn stored(name: &str, pod: &Value) -> Object {
     let mut pod = pod.clone();
     (pod["apiVersion"], pod["kind"]) = (json!("v1"), json!("Pod"));
@@ -57,7 +57,7 @@ fn stored(name: &str, pod: &Value) -> Object {
     Object::from_value(pod).unwrap()
 }
 
-fn pods(snapshot: &mut Snapshot, name: &str, words: &[&str], out: &mut String) {
+fn schedule_pods(snapshot: &mut Snapshot, name: &str, words: &[&str], out: &mut String) {
     let times: usize = words.iter().find_map(|word| word.strip_prefix("times=")).map_or(1, |n| n.parse().unwrap());
     let names: Vec<String> =
         (1..=times).map(|n| if times == 1 { name.to_owned() } else { format!("{name}-{n}") }).collect();
@@ -67,12 +67,12 @@ fn pods(snapshot: &mut Snapshot, name: &str, words: &[&str], out: &mut String) {
     for (name, decision) in names.iter().zip(snapshot.schedule(&batch)) {
         match decision {
             Decision::Bind { node } => writeln!(out, "  {name} -> {node}").unwrap(),
-            Decision::Unfit { why, .. } => {
-                // What preemption says has tests of its own.
-                let why = why.to_string();
-                writeln!(out, "  {name}: {}", why.split(" preemption:").next().unwrap()).unwrap();
+            Decision::Unfit { why: unfit, .. } => {
+                // Preemption messages have their own tests.
+                let unfit = unfit.to_string();
+                writeln!(out, "  {name}: {}", unfit.split(" preemption:").next().unwrap()).unwrap();
             }
-            other => panic!("nobody here is more important than others: {other:?}"),
+            other => panic!("all pods have the same priority, so none can preempt: {other:?}"),
         }
     }
 }
@@ -151,22 +151,22 @@ fn affinity(text: &str) -> Value {
 }
 
 #[test]
-fn resources() {
+fn resource_requests() {
     check("resources");
 }
 
 #[test]
-fn rules() {
+fn node_filters() {
     check("rules");
 }
 
 #[test]
-fn spreading() {
+fn pod_spreading() {
     check("spreading");
 }
 
 #[test]
-fn affinities() {
+fn node_affinity() {
     check("affinity");
 }
 
@@ -184,7 +184,7 @@ fn a_bound_pod_counts_once_and_a_finished_one_not_at_all() {
 }
 
 #[test]
-fn pods_may_be_known_before_their_node_and_outlive_it() {
+fn pod_usage_is_retained_while_its_node_object_is_missing() {
     let mut snapshot = Snapshot::new();
     apply_pod(&mut snapshot, "a", &pod("a", &["on=n1", "cpu=1500m"]));
     assert_eq!(snapshot.nodes().count(), 0);
@@ -229,9 +229,9 @@ fn new_pods_on_the_empty_node(zones: [&str; 2], request: &str, new_hash: &str) -
     old["metadata"]["deletionTimestamp"] = json!("2030-01-01T00:00:00Z");
     let mut on_n1 = 0;
     for n in 0..6 {
-        // With the same hash, the pods were deleted and their ReplicaSet replaces them.
-        let leaving = if new_hash == "old" { 0..6 } else { 0..n / 2 * 2 };
-        leaving.for_each(|n| apply_pod(&mut snapshot, &format!("old-{n}"), &old));
+        // An unchanged hash means that the pods were deleted and their ReplicaSet replaces them.
+        let terminating = if new_hash == "old" { 0..6 } else { 0..n / 2 * 2 };
+        terminating.for_each(|n| apply_pod(&mut snapshot, &format!("old-{n}"), &old));
         let new = stored(&format!("new-{n}"), &replica(new_hash));
         let decisions = snapshot.schedule(&[Candidate::new(&new).unwrap()]);
         on_n1 += usize::from(matches!(&decisions[0], Decision::Bind { node } if &**node == "n1"));

@@ -1,11 +1,11 @@
-//! Where pods with claims go, and what is then to be written for the claims.
+//! Volume scheduling: where pods with claims are placed, and which updates are written for the claims.
 
-// A test may fail where it stands.
+// Tests may panic on unexpected errors.
 #![allow(clippy::unwrap_used)]
 
 use serde_json::{Value, json};
-use xebec_api::Object;
-use xebec_scheduler::{Candidate, ClaimKey, Claimant, Decision, Demand, Snapshot, Volumes};
+use xebec_model::Object;
+use xebec_scheduler::{Candidate, ClaimKey, Decision, PodRequirements, Snapshot, VolumeClaimant, Volumes};
 
 #[derive(Default)]
 struct Cluster {
@@ -14,7 +14,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Two nodes; the second keeps directories for claims.
+    /// Returns two nodes; the second has a local-path directory.
     fn new() -> Cluster {
         let mut cluster = Cluster::default();
         for (name, annotations) in [("n1", json!({})), ("n2", json!({"xebec.dev/local-path-directory": "/data"}))] {
@@ -65,33 +65,34 @@ impl Cluster {
         self.put("v1", "PersistentVolume", volume);
     }
 
-    /// A claim with a volume of the storage driver `d`, which can be had from everywhere.
-    fn driven(&mut self, name: &str) {
+    /// Adds a claim bound to a volume of the CSI driver `d` that all nodes can access.
+    fn csi_claim(&mut self, name: &str) {
         let spec = json!({"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"},
             "csi": {"driver": "d", "volumeHandle": name}, "claimRef": {"namespace": "shop", "name": name, "uid": name}});
         self.put("v1", "PersistentVolume", json!({"metadata": {"name": name}, "spec": spec}));
         self.claim(name, "1Gi", json!({"pv.kubernetes.io/bind-completed": "yes"}), Some(name));
     }
 
-    /// Where a pod with these claims goes, and which volumes they get there.
+    /// Asserts the node that a pod with these claims gets, and the volumes chosen there.
     fn check(&mut self, claims: &[&str], expect: &str) {
         let claims: Vec<ClaimKey> = claims.iter().map(|name| key(name)).collect();
-        let pod = Claimant { uid: "pod", claims: &claims };
+        let pod = VolumeClaimant { uid: "pod", claims: &claims };
         let found = match self.volumes.needs(pod) {
-            Err(why) => why,
-            Ok(volumes) => self.placed(pod, &Demand { volumes: volumes.into(), ..Demand::default() }),
+            Err(message) => message,
+            Ok(volumes) => self
+                .schedule_and_describe(pod, &PodRequirements { volumes: volumes.into(), ..PodRequirements::default() }),
         };
         assert_eq!(found, expect);
         self.snapshot.remove_pod("pod");
     }
 
-    fn schedule(&mut self, demand: &Demand, spec: Value) -> Decision {
+    fn schedule(&mut self, demand: &PodRequirements, spec: Value) -> Decision {
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "pod", "uid": "pod"}, "spec": spec});
         let pod = Object::from_value(pod).unwrap();
         self.snapshot.schedule(&[Candidate { demand, ..Candidate::new(&pod).unwrap() }]).remove(0)
     }
 
-    fn placed(&mut self, pod: Claimant<'_>, demand: &Demand) -> String {
+    fn schedule_and_describe(&mut self, pod: VolumeClaimant<'_>, demand: &PodRequirements) -> String {
         match self.schedule(demand, json!({"containers": [], "preemptionPolicy": "Never"})) {
             Decision::Bind { node } => format!("{node}{}", self.chosen(pod, demand, &node)),
             Decision::Unfit { why, .. } => why.to_string().split(" preemption: ").next().unwrap().to_owned(),
@@ -99,10 +100,13 @@ impl Cluster {
         }
     }
 
-    fn chosen(&self, pod: Claimant<'_>, demand: &Demand, node: &str) -> String {
-        let choices = self.volumes.choices(pod, &demand.volumes, self.snapshot.named(node).unwrap());
+    fn chosen(&self, pod: VolumeClaimant<'_>, demand: &PodRequirements, node: &str) -> String {
+        let choices = self.volumes.choices(pod, &demand.volumes, self.snapshot.node_by_name(node).unwrap());
         let Some(choices) = choices else { return ", bound".to_owned() };
-        choices.iter().map(|one| format!(", {} {}", one.claim.1, one.volume.as_deref().unwrap_or("made"))).collect()
+        choices
+            .iter()
+            .map(|choice| format!(", {} {}", choice.claim.1, choice.volume.as_deref().unwrap_or("to be provisioned")))
+            .collect()
     }
 }
 
@@ -111,7 +115,7 @@ fn key(claim: &str) -> ClaimKey {
 }
 
 #[test]
-fn a_bound_claim_ties_its_pod_to_the_volume() {
+fn bound_claim_restricts_its_pod_to_the_volumes_nodes() {
     let mut cluster = Cluster::new();
     cluster.volume("v", "1Gi", "n2");
     cluster.claim("data", "1Gi", json!({"pv.kubernetes.io/bind-completed": "yes"}), Some("v"));
@@ -123,7 +127,7 @@ fn a_bound_claim_ties_its_pod_to_the_volume() {
 }
 
 #[test]
-fn volumes_are_made_only_where_their_class_allows() {
+fn provisioning_respects_allowed_topologies() {
     let mut cluster = Cluster::new();
     cluster.claim("data", "1Gi", json!({}), None);
     let mut check = |host: &str, expect: &str| {
@@ -132,12 +136,12 @@ fn volumes_are_made_only_where_their_class_allows() {
         cluster.put("storage.k8s.io/v1", "StorageClass", class);
         cluster.check(&["data"], expect);
     };
-    check("n2", "n2, data made");
+    check("n2", "n2, data to be provisioned");
     check("n3", "0/2 nodes are available: 2 node(s) didn't find available persistent volumes to bind.");
 }
 
 #[test]
-fn a_volume_that_names_its_zone_is_had_there() {
+fn volume_zone_labels_restrict_the_node() {
     const ZONE: &str = "topology.kubernetes.io/zone";
     let mut cluster = Cluster::new();
     let node = |name: &str, labels: Value| {
@@ -146,7 +150,7 @@ fn a_volume_that_names_its_zone_is_had_there() {
     };
     cluster.put("v1", "Node", node("n1", json!({ZONE: "a"})));
     cluster.put("v1", "Node", node("n2", json!({ZONE: "b"})));
-    cluster.driven("data");
+    cluster.csi_claim("data");
     for (label, zone, expect) in [
         (ZONE, "b", "n2, bound"),
         (ZONE, "c__a", "n1, bound"),
@@ -162,7 +166,7 @@ fn a_volume_that_names_its_zone_is_had_there() {
 }
 
 #[test]
-fn what_cannot_be_bound_yet_holds_the_pod() {
+fn missing_or_unbound_immediate_claim_blocks_the_pod() {
     let mut cluster = Cluster::new();
     cluster.check(&["data"], "persistentvolumeclaim \"data\" not found");
     cluster.class("example.com/disks", "Immediate");
@@ -184,11 +188,11 @@ fn claims_of_one_pod_get_volumes_of_one_node() {
 }
 
 #[test]
-fn a_reserved_volume_counts_only_if_it_will_do() {
+fn pre_bound_volume_counts_only_if_it_matches_the_claim() {
     let mut cluster = Cluster::new();
     cluster.class("xebec.dev/local-path", "WaitForFirstConsumer");
     cluster.claim("data", "2Gi", json!({}), None);
-    for (size, expect) in [("2Gi", "n1"), ("1Gi", "n2, data made")] {
+    for (size, expect) in [("2Gi", "n1"), ("1Gi", "n2, data to be provisioned")] {
         let host = json!({"matchExpressions": [{"key": "host", "operator": "In", "values": ["n1"]}]});
         let spec = json!({"accessModes": ["ReadWriteOnce"], "storageClassName": "disk", "capacity": {"storage": size},
             "claimRef": {"namespace": "shop", "name": "data"}, "local": {"path": "/disk"},
@@ -199,11 +203,11 @@ fn a_reserved_volume_counts_only_if_it_will_do() {
 }
 
 #[test]
-fn a_directory_is_made_only_by_nodes_that_keep_them() {
+fn local_path_volumes_need_a_node_with_a_local_path_directory() {
     let mut cluster = Cluster::new();
     cluster.class("xebec.dev/local-path", "WaitForFirstConsumer");
     cluster.claim("data", "1Gi", json!({}), None);
-    cluster.check(&["data"], "n2, data made");
+    cluster.check(&["data"], "n2, data to be provisioned");
     cluster.claim("data", "1Gi", json!({"volume.kubernetes.io/selected-node": "n1"}), None);
     cluster.check(&["data"], "n1");
     let source = json!({"kind": "PersistentVolumeClaim", "name": "other"});
@@ -213,9 +217,9 @@ fn a_directory_is_made_only_by_nodes_that_keep_them() {
 }
 
 #[test]
-fn who_has_a_claim_for_itself_goes_for_a_more_important_pod() {
+fn holder_of_a_read_write_once_pod_claim_can_be_preempted() {
     let mut cluster = Cluster::new();
-    cluster.driven("data");
+    cluster.csi_claim("data");
     let spec = json!({"accessModes": ["ReadWriteOncePod"], "volumeName": "data"});
     let annotations = json!({"pv.kubernetes.io/bind-completed": "yes"});
     let meta = json!({"name": "data", "namespace": "shop", "uid": "data", "annotations": annotations});
@@ -227,35 +231,37 @@ fn who_has_a_claim_for_itself_goes_for_a_more_important_pod() {
         cluster.snapshot.apply_pod(pod.meta(), pod.pod().unwrap());
     }
     let claims = [key("data")];
-    cluster.volumes.occupy(Claimant { uid: "holder", claims: &claims }, &"n2".into());
+    cluster.volumes.occupy(VolumeClaimant { uid: "holder", claims: &claims }, &"n2".into());
     let decide = |cluster: &mut Cluster, priority: i32| {
-        let volumes = cluster.volumes.needs(Claimant { uid: "pod", claims: &claims }).unwrap().into();
-        let demand = Demand { volumes, ..Demand::default() };
+        let volumes = cluster.volumes.needs(VolumeClaimant { uid: "pod", claims: &claims }).unwrap().into();
+        let demand = PodRequirements { volumes, ..PodRequirements::default() };
         cluster.schedule(&demand, json!({"containers": [], "priority": priority}))
     };
-    let Decision::Unfit { why, .. } = decide(&mut cluster, 5) else { panic!("nobody is less important") };
-    let told = "0/2 nodes are available: 2 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod \
+    let Decision::Unfit { why, .. } = decide(&mut cluster, 5) else { panic!("no pod has a lower priority") };
+    let message = "0/2 nodes are available: 2 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod \
                 access mode already in-use by another pod. preemption: 0/2 nodes are available: 2 No preemption \
                 victims found for incoming pod.";
-    assert_eq!(why.to_string(), told);
-    let Decision::Preempt { node, victims, .. } = decide(&mut cluster, 10) else { panic!("the claim can be had") };
+    assert_eq!(why.to_string(), message);
+    let Decision::Preempt { node, victims, .. } = decide(&mut cluster, 10) else {
+        panic!("preemption can free the claim")
+    };
     let victims: Vec<&str> = victims.iter().map(|victim| victim.name.as_str()).collect();
     assert_eq!((&*node, victims), ("n2", vec!["holder"]));
-    assert_eq!(decide(&mut cluster, 10), Decision::Wait, "nobody else must go while it leaves");
+    assert_eq!(decide(&mut cluster, 10), Decision::Wait, "no further victim while the first terminates");
     cluster.volumes.vacate("holder");
     cluster.snapshot.remove_pod("holder");
     assert_eq!(decide(&mut cluster, 10), Decision::Bind { node: "n2".into() });
 }
 
 #[test]
-fn a_node_has_no_more_volumes_of_a_driver_than_it_can() {
+fn csi_volume_limit_is_enforced() {
     let mut cluster = Cluster::new();
-    ["a", "b", "c"].into_iter().for_each(|name| cluster.driven(name));
+    ["a", "b", "c"].into_iter().for_each(|name| cluster.csi_claim(name));
     for (node, claim) in [("n1", "a"), ("n2", "b")] {
         let driver = json!({"name": "d", "nodeID": node, "allocatable": {"count": 1}});
         let drivers = json!({"metadata": {"name": node}, "spec": {"drivers": [driver]}});
         cluster.put("storage.k8s.io/v1", "CSINode", drivers);
-        cluster.volumes.occupy(Claimant { uid: node, claims: &[key(claim)] }, &node.into());
+        cluster.volumes.occupy(VolumeClaimant { uid: node, claims: &[key(claim)] }, &node.into());
     }
     cluster.check(&["a"], "n1, bound");
     cluster.check(&["b"], "n2, bound");
@@ -265,7 +271,7 @@ fn a_node_has_no_more_volumes_of_a_driver_than_it_can() {
 }
 
 #[test]
-fn a_volume_is_made_where_its_driver_has_room() {
+fn provisioning_respects_csi_storage_capacity() {
     let mut cluster = Cluster::new();
     cluster.class("d", "WaitForFirstConsumer");
     cluster.claim("data", "2Gi", json!({}), None);
@@ -277,5 +283,5 @@ fn a_volume_is_made_where_its_driver_has_room() {
             "capacity": size, "nodeTopology": {"matchLabels": {"host": node}}});
         cluster.put("storage.k8s.io/v1", "CSIStorageCapacity", capacity);
     }
-    cluster.check(&["data"], "n2, data made");
+    cluster.check(&["data"], "n2, data to be provisioned");
 }

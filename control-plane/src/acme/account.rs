@@ -1,53 +1,53 @@
-//! The cluster's account at an authority. Its key is in a Secret, so every master that comes to lead finds it. There is an entry for each
-//! directory and contact: who tries another authority for a while comes back to the old account.
+//! The cluster's ACME account. Its key is stored in a Secret, so that any new leader can use it. The Secret has one
+//! entry per directory and contact, so switching back to an earlier CA reuses the old account.
 
 use instant_acme::{Account, AccountCredentials, NewAccount};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1;
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use xebec_api::Status;
-use xebec_api::acme::NAMESPACE;
-use xebec_api::kinds::SECRET;
+use xebec_apiserver::cache::Cache;
+use xebec_apiserver::registry::{Registry, RequestContext, Target};
+use xebec_kinds::kinds::SECRET;
+use xebec_model::Status;
+use xebec_model::certificates::acme::NAMESPACE;
 use xebec_proto::token::hex;
 
 use super::FIELD_MANAGER;
 use super::error::AcmeError;
-use super::settings::Settings;
-use super::web::Web;
-use crate::cache::Cache;
-use crate::registry::{Registry, RequestContext, Target};
+use super::http_client::AcmeHttpClient;
+use super::settings::AcmeSettings;
 
 const NAME: &str = "xebec-acme-account";
 
-/// The account, or a new one: who names a directory agrees to its terms.
-pub(super) async fn open(registry: &Registry, settings: &Settings) -> Result<Account, AcmeError> {
-    let builder = Account::builder_with_http(Box::new(Web::new(settings)?));
-    if let Some(kept) = read(registry.cache(), settings)? {
-        return Ok(builder.from_credentials(kept).await?);
+/// Loads the account, or registers a new one. Configuring a directory implies agreeing to the CA's terms of service.
+pub(super) async fn open(registry: &Registry, settings: &AcmeSettings) -> Result<Account, AcmeError> {
+    let builder = Account::builder_with_http(Box::new(AcmeHttpClient::new(settings)?));
+    if let Some(stored) = read(registry.cache(), settings)? {
+        return Ok(builder.from_credentials(stored).await?);
     }
     let contact: Vec<&str> = settings.contact.as_deref().into_iter().collect();
     let new = NewAccount { contact: &contact, terms_of_service_agreed: true, only_return_existing: false };
     let (account, credentials) = builder.create(&new, settings.directory.clone(), None).await?;
     let credentials = serde_json::to_vec(&credentials).map_err(AcmeError::Account)?;
-    keep(registry, &entry(settings), ByteString(credentials)).await?;
+    store_credentials(registry, &entry(settings), ByteString(credentials)).await?;
     Ok(account)
 }
 
-fn read(cache: &Cache, settings: &Settings) -> Result<Option<AccountCredentials>, AcmeError> {
+fn read(cache: &Cache, settings: &AcmeSettings) -> Result<Option<AccountCredentials>, AcmeError> {
     let secret = cache.get(&SECRET, Some(NAMESPACE), NAME).and_then(|secret| secret.object.decode::<v1::Secret>().ok());
-    let kept = secret.and_then(|secret| secret.data?.remove(&entry(settings)));
-    kept.map(|kept| serde_json::from_slice(&kept.0)).transpose().map_err(AcmeError::Account)
+    let stored = secret.and_then(|secret| secret.data?.remove(&entry(settings)));
+    stored.map(|stored| serde_json::from_slice(&stored.0)).transpose().map_err(AcmeError::Account)
 }
 
-async fn keep(registry: &Registry, entry: &str, credentials: ByteString) -> Result<(), Status> {
-    let (cx, target) = (RequestContext::of_masters(), Target::new(&SECRET, Some(NAMESPACE), NAME));
+async fn store_credentials(registry: &Registry, entry: &str, credentials: ByteString) -> Result<(), Status> {
+    let (cx, target) = (RequestContext::internal(), Target::new(&SECRET, Some(NAMESPACE), NAME));
     let body = json!({"data": {entry: credentials}});
     registry.merge_or_create(&cx, &target, body, FIELD_MANAGER).await
 }
 
-/// A key of a Secret can have no URL in it.
-fn entry(settings: &Settings) -> String {
+/// Returns the account's key in the Secret: a hash, because Secret keys cannot contain a URL.
+fn entry(settings: &AcmeSettings) -> String {
     let contact = settings.contact.as_deref().unwrap_or_default();
     hex(&Sha256::digest(format!("{} {contact}", settings.directory))[..8])
 }

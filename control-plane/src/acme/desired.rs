@@ -1,67 +1,73 @@
-//! Which certificates are wanted: by Ingresses and Gateways that say so by an annotation, for the hosts and in the Secrets that they name.
+//! The desired certificates: those that annotated Ingresses and Gateways request, for the hosts and Secrets that they
+//! name.
 //!
-//! Only those of the built-in proxy count, and only once that is reached somewhere: it has to answer the authority.
+//! Only objects served by the built-in proxy count, and only once they have an address, because the proxy must answer
+//! the CA's challenge.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::networking::v1::{IngressClassSpec, IngressSpec};
-use xebec_api::Meta;
-use xebec_api::gateway::spec::{ClassSpec, GatewaySpec, Listener, Reference};
-use xebec_api::gateway::{self, GROUP};
-use xebec_api::ingress_class::{self, Class};
-use xebec_api::kinds::{INGRESS, INGRESS_CLASS};
-use xebec_api::value::list;
+use xebec_apiserver::cache::{Cache, Stored};
 use xebec_controllers::{ObjectRef, Resource};
+use xebec_gateway::GROUP;
+use xebec_gateway::spec::{GatewayClassSpec, GatewaySpec, Listener, Reference};
+use xebec_kinds::kinds::{INGRESS, INGRESS_CLASS};
+use xebec_model::Meta;
+use xebec_model::networking::ingress_class::{self, IngressClassInfo};
+use xebec_model::value::list;
 
-use super::claims::{custom, spec};
-use crate::cache::{Cache, Stored};
+use super::host_ownership::{list_gateway_api, spec};
 
-/// As for other programs that get certificates by ACME.
-const ASKS: &str = "kubernetes.io/tls-acme";
+/// The opt-in annotation, which other ACME controllers use too.
+const TLS_ACME_ANNOTATION: &str = "kubernetes.io/tls-acme";
 
 /// Namespace and name of a Secret.
 pub(super) type SecretName = (String, String);
 
-/// A certificate that is to be in a Secret.
+/// A certificate that a Secret should hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DesiredCertificate {
     /// In lower case.
     pub(super) hosts: BTreeSet<String>,
-    /// Who hears what becomes of it, with its uid: the first that names the Secret.
-    pub(super) by: (ObjectRef, String),
+    /// The object that receives events about the certificate, with its UID: the first that names the Secret.
+    pub(super) requester: (ObjectRef, String),
 }
 
-/// Everything that is wanted.
+/// Returns all desired certificates.
 pub(super) fn all(cache: &Cache) -> BTreeMap<SecretName, DesiredCertificate> {
-    let mut wishes = DesiredCertificates::default();
+    let mut desired = DesiredCertificates::default();
     let classes = classes(cache);
-    for ingress in cache.list(&INGRESS, None).iter().filter(|ingress| asks(ingress, "/status/loadBalancer/ingress")) {
+    for ingress in cache
+        .list(&INGRESS, None)
+        .iter()
+        .filter(|ingress| requests_certificates(ingress, "/status/loadBalancer/ingress"))
+    {
         let spec = spec::<IngressSpec>(ingress).unwrap_or_default();
         let meta = ingress.object.meta();
         if ingress_class::is_ours(&meta.annotations, &spec, &classes) {
-            wishes.of_ingress(meta, &spec);
+            desired.add_ingress(meta, &spec);
         }
     }
-    let gateways = custom(cache, Resource::GATEWAYS.plural);
-    for gateway in gateways.iter().filter(|gateway| asks(gateway, "/status/addresses")) {
+    let gateways = list_gateway_api(cache, Resource::GATEWAYS.plural);
+    for gateway in gateways.iter().filter(|gateway| requests_certificates(gateway, "/status/addresses")) {
         let spec = spec::<GatewaySpec>(gateway).unwrap_or_default();
         if is_served(cache, &spec) {
-            wishes.of_gateway(gateway.object.meta(), &spec);
+            desired.add_gateway(gateway.object.meta(), &spec);
         }
     }
-    wishes.0
+    desired.0
 }
 
-/// Whether it wants certificates, and has addresses.
-fn asks(stored: &Stored, addresses: &str) -> bool {
-    let is_noted = stored.object.meta().annotations.get(ASKS).is_some_and(|value| value == "true");
-    is_noted && !list(&stored.to_value(), addresses).is_empty()
+/// Whether the object requests certificates and has addresses.
+fn requests_certificates(stored: &Stored, addresses: &str) -> bool {
+    let is_annotated = stored.object.meta().annotations.get(TLS_ACME_ANNOTATION).is_some_and(|value| value == "true");
+    is_annotated && !list(&stored.to_value(), addresses).is_empty()
 }
 
-fn classes(cache: &Cache) -> BTreeMap<String, Class> {
+fn classes(cache: &Cache) -> BTreeMap<String, IngressClassInfo> {
     let read = |stored: &Stored| {
         let meta = stored.object.meta();
-        (meta.name.clone(), Class::new(meta, spec::<IngressClassSpec>(stored).as_ref()))
+        (meta.name.clone(), IngressClassInfo::new(meta, spec::<IngressClassSpec>(stored).as_ref()))
     };
     cache.list(&INGRESS_CLASS, None).iter().map(read).collect()
 }
@@ -69,15 +75,17 @@ fn classes(cache: &Cache) -> BTreeMap<String, Class> {
 fn is_served(cache: &Cache, gateway: &GatewaySpec) -> bool {
     let kind = cache.catalogue().resource(GROUP, Resource::GATEWAY_CLASSES.plural);
     let class = kind.and_then(|kind| cache.get(kind, None, &gateway.gateway_class_name));
-    class.and_then(|class| spec::<ClassSpec>(&class)).is_some_and(|spec| spec.controller_name == gateway::CONTROLLER)
+    class
+        .and_then(|class| spec::<GatewayClassSpec>(&class))
+        .is_some_and(|spec| spec.controller_name == xebec_gateway::CONTROLLER)
 }
 
 #[derive(Default)]
 struct DesiredCertificates(BTreeMap<SecretName, DesiredCertificate>);
 
 impl DesiredCertificates {
-    /// An entry without hosts is for those of the rules.
-    fn of_ingress(&mut self, meta: &Meta, spec: &IngressSpec) {
+    /// A TLS entry without hosts covers the hosts of the rules.
+    fn add_ingress(&mut self, meta: &Meta, spec: &IngressSpec) {
         let of_rules = || spec.rules.iter().flatten().filter_map(|rule| rule.host.clone()).collect();
         for tls in spec.tls.iter().flatten() {
             let hosts = tls.hosts.clone().filter(|hosts| !hosts.is_empty()).unwrap_or_else(of_rules);
@@ -85,16 +93,18 @@ impl DesiredCertificates {
         }
     }
 
-    /// Secrets of other namespaces are not ours to fill.
-    fn of_gateway(&mut self, meta: &Meta, spec: &GatewaySpec) {
-        let own = |named: &&Reference| {
-            let is_here = named.namespace.is_none() || named.namespace == meta.namespace;
-            is_here && named.group.is_empty() && named.kind.as_deref().is_none_or(|kind| kind == "Secret")
+    /// Ignores Secrets in other namespaces, which must not be written on the Gateway's behalf.
+    fn add_gateway(&mut self, meta: &Meta, spec: &GatewaySpec) {
+        let is_local_secret = |reference: &&Reference| {
+            let is_same_namespace = reference.namespace.is_none() || reference.namespace == meta.namespace;
+            is_same_namespace
+                && reference.group.is_empty()
+                && reference.kind.as_deref().is_none_or(|kind| kind == "Secret")
         };
-        for listener in spec.listeners.iter().filter(|listener| listener.ends_tls()) {
+        for listener in spec.listeners.iter().filter(|listener| listener.terminates_tls()) {
             let Listener { hostname, tls, .. } = listener;
-            for named in tls.certificate_refs.iter().filter(own) {
-                self.add((Resource::GATEWAYS, meta), &named.name, std::slice::from_ref(hostname));
+            for reference in tls.certificate_refs.iter().filter(is_local_secret) {
+                self.add((Resource::GATEWAYS, meta), &reference.name, std::slice::from_ref(hostname));
             }
         }
     }
@@ -106,8 +116,8 @@ impl DesiredCertificates {
             return;
         }
         let namespace = meta.namespace.clone().unwrap_or_default();
-        let by = (ObjectRef::new(resource, &namespace, &meta.name), meta.uid.clone());
-        let new = || DesiredCertificate { hosts: BTreeSet::new(), by };
+        let requester = (ObjectRef::new(resource, &namespace, &meta.name), meta.uid.clone());
+        let new = || DesiredCertificate { hosts: BTreeSet::new(), requester };
         self.0.entry((namespace, secret.to_owned())).or_insert_with(new).hosts.extend(hosts);
     }
 }

@@ -1,55 +1,59 @@
-//! Why there is no certificate.
+//! ACME errors.
 
 use std::time::Duration;
 
-use xebec_api::Status;
-use xebec_api::hosts::SHARE_WITH;
+use xebec_gateway::hosts::SHARE_WITH;
+use xebec_model::Status;
 
-/// What went wrong on the way to one.
+/// Why a certificate could not be obtained or stored.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AcmeError {
-    #[error("`directory` in ConfigMap kube-system/xebec-acme must be an https:// URL, and is {0:?}")]
+    #[error("`directory` in ConfigMap kube-system/xebec-acme must be an https:// URL, but is {0:?}")]
     Directory(String),
-    #[error("cannot set up TLS to the authority; `ca.crt` in ConfigMap kube-system/xebec-acme must hold certificates")]
+    #[error(
+        "cannot set up TLS to the ACME server; `ca.crt` in ConfigMap kube-system/xebec-acme must contain \
+         certificates"
+    )]
     Tls(#[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("the authority gives none")]
-    Authority(#[from] instant_acme::Error),
-    #[error("{0} is a wildcard, which the authority would have to ask the name's DNS about; only HTTP is supported")]
+    #[error("the ACME request failed")]
+    Ca(#[from] instant_acme::Error),
+    #[error("{0} is a wildcard, which requires a DNS-01 challenge; only HTTP-01 is supported")]
     Wildcard(String),
-    #[error("host {host} belongs to namespace {namespace}, which can share it by the annotation {SHARE_WITH}")]
-    Foreign { host: String, namespace: String },
-    #[error("the authority has no challenge by HTTP for {0}")]
-    NoHttp(String),
-    #[error("the authority did not find the answer at port 80 of {0}")]
-    Unconvinced(String),
-    #[error("the authority does not say why")]
-    Silent,
-    #[error("it took too long")]
-    Late,
-    #[error("cannot make a key")]
+    #[error("host {host} belongs to namespace {namespace}, which can share it with the annotation {SHARE_WITH}")]
+    HostNotOwned { host: String, namespace: String },
+    #[error("the ACME server offers no HTTP-01 challenge for {0}")]
+    NoHttpChallenge(String),
+    #[error("the HTTP-01 challenge on port 80 failed for {0}")]
+    ChallengeFailed(String),
+    #[error("the ACME server rejected the order without giving a reason")]
+    OrderRejected,
+    #[error("timed out")]
+    Timeout,
+    #[error("cannot generate a private key")]
     Key(#[source] rcgen::Error),
     #[error(
-        "cannot read the account in Secret kube-system/xebec-acme-account; delete it, and there will be another one"
+        "cannot read the ACME account in Secret kube-system/xebec-acme-account; delete the Secret to register \
+         a new account"
     )]
     Account(#[source] serde_json::Error),
-    #[error("the Secret was made by somebody else meanwhile")]
-    Taken,
-    #[error("the cluster does not take it")]
+    #[error("the Secret was created by another client in the meantime")]
+    SecretNotManaged,
+    #[error("the API server rejected the write")]
     Cluster(#[from] Status),
 }
 
 /// A response with `Retry-After`. The ACME library drops that header, so our HTTP client passes it on as an error.
 #[derive(Debug, thiserror::Error)]
-#[error("{detail}; it asks to wait for {} s", .wait.as_secs())]
+#[error("{detail}; retry after {} s", .wait.as_secs())]
 pub(super) struct RetryAfter {
     pub(super) wait: Duration,
     pub(super) detail: String,
 }
 
 impl AcmeError {
-    /// How long the authority wants not to be asked again.
+    /// Returns how long the CA wants the client to wait before retrying.
     pub(super) fn retry_after(&self) -> Option<Duration> {
-        let AcmeError::Authority(instant_acme::Error::Other(error)) = self else { return None };
-        error.downcast_ref::<RetryAfter>().map(|refusal| refusal.wait)
+        let AcmeError::Ca(instant_acme::Error::Other(error)) = self else { return None };
+        error.downcast_ref::<RetryAfter>().map(|retry| retry.wait)
     }
 }

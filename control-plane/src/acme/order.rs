@@ -1,4 +1,4 @@
-//! One order of a certificate: the authority asks each host for an answer that only we can give, and then signs.
+//! One certificate order: the CA validates each host with an HTTP-01 challenge, and then signs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,35 +8,36 @@ use instant_acme::{
     NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use rcgen::{CertificateParams, DistinguishedName};
+use xebec_apiserver::registry::Registry;
 use xebec_proto::key;
 
-use super::answers;
+use super::challenges;
 use super::error::{AcmeError, RetryAfter};
 use super::issued::Certificate;
-use crate::registry::Registry;
 
-/// For the authority to ask, and to sign.
+/// How long to poll for validation, and for issuance.
 const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90));
 
-/// A new certificate for these hosts. It `replaces` the one with this identifier. Answers take a while to `spread`.
+/// Orders a certificate for these hosts. `replaces` identifies the certificate being renewed; `propagation_delay` is
+/// the time for challenge responses to reach all proxies.
 pub(super) async fn place(
     account: &Account,
     hosts: &BTreeSet<String>,
     replaces: Option<&str>,
     registry: &Registry,
-    spread: Duration,
+    propagation_delay: Duration,
 ) -> Result<Certificate, AcmeError> {
     if let Some(wildcard) = hosts.iter().find(|host| host.starts_with('*')) {
         return Err(AcmeError::Wildcard(wildcard.clone()));
     }
     let identifiers: Vec<Identifier> = hosts.iter().cloned().map(Identifier::Dns).collect();
-    let mut order = open(account, &identifiers, replaces).await?;
-    if answer(&mut order, registry).await? {
-        tokio::time::sleep(spread).await;
-        ready(&mut order).await?;
+    let mut order = create_order(account, &identifiers, replaces).await?;
+    if publish_responses(&mut order, registry).await? {
+        tokio::time::sleep(propagation_delay).await;
+        mark_challenges_ready(&mut order).await?;
     }
     if order.poll_ready(&POLLING).await? != OrderStatus::Ready {
-        return Err(why(&mut order).await);
+        return Err(challenge_error(&mut order).await);
     }
     let key = key::generate().map_err(AcmeError::Key)?;
     let mut params = CertificateParams::new(Vec::from_iter(hosts.iter().cloned())).map_err(AcmeError::Key)?;
@@ -46,47 +47,52 @@ pub(super) async fn place(
     Ok(Certificate { chain: order.poll_certificate(&POLLING).await?, key: key.serialize_pem() })
 }
 
-/// An authority refuses `replaces` if it lacks ARI, if another account got that certificate, or if an earlier order named it.
-async fn open(account: &Account, identifiers: &[Identifier], replaces: Option<&str>) -> Result<Order, AcmeError> {
+/// Creates the order, and retries without `replaces` if that fails. A CA rejects `replaces` if it lacks ARI, if another
+/// account obtained that certificate, or if an earlier order named it.
+async fn create_order(
+    account: &Account,
+    identifiers: &[Identifier],
+    replaces: Option<&str>,
+) -> Result<Order, AcmeError> {
     if let Some((key_id, serial)) = replaces.and_then(|id| id.split_once('.')) {
         let replaced = CertificateIdentifier { authority_key_identifier: key_id.into(), serial: serial.into() };
         match account.new_order(&NewOrder::new(identifiers).replaces(replaced)).await {
             Ok(order) => return Ok(order),
             Err(Error::Other(error)) if error.is::<RetryAfter>() => return Err(Error::Other(error).into()),
-            Err(error) => tracing::debug!(%error, "ordering a certificate without naming the one that it replaces"),
+            Err(error) => tracing::debug!(%error, "ACME order with `replaces` failed; retrying without it"),
         }
     }
     Ok(account.new_order(&NewOrder::new(identifiers)).await?)
 }
 
-/// Whether the authority remembers a host from a former order.
-fn is_known(authorization: &AuthorizationHandle<'_>) -> bool {
+/// Whether the host is still authorized from an earlier order.
+fn is_authorized(authorization: &AuthorizationHandle<'_>) -> bool {
     authorization.status == AuthorizationStatus::Valid
 }
 
-/// Has all answers given that the authority will ask for; whether there are any.
-async fn answer(order: &mut Order, registry: &Registry) -> Result<bool, AcmeError> {
-    let mut is_asked = false;
+/// Publishes the responses to all pending challenges, and returns whether there were any.
+async fn publish_responses(order: &mut Order, registry: &Registry) -> Result<bool, AcmeError> {
+    let mut has_challenges = false;
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
-        if is_known(&authorization) {
+        if is_authorized(&authorization) {
             continue;
         }
         let host = authorization.identifier().to_string();
-        let challenge = authorization.challenge(ChallengeType::Http01).ok_or(AcmeError::NoHttp(host))?;
-        answers::give(registry, &challenge.token, challenge.key_authorization().as_str()).await?;
-        is_asked = true;
+        let challenge = authorization.challenge(ChallengeType::Http01).ok_or(AcmeError::NoHttpChallenge(host))?;
+        challenges::publish(registry, &challenge.token, challenge.key_authorization().as_str()).await?;
+        has_challenges = true;
     }
-    Ok(is_asked)
+    Ok(has_challenges)
 }
 
-/// Tells the authority to ask.
-async fn ready(order: &mut Order) -> Result<(), AcmeError> {
+/// Notifies the CA that the challenges are ready for validation.
+async fn mark_challenges_ready(order: &mut Order) -> Result<(), AcmeError> {
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
-        if is_known(&authorization) {
+        if is_authorized(&authorization) {
             continue;
         }
         if let Some(mut challenge) = authorization.challenge(ChallengeType::Http01) {
@@ -96,8 +102,8 @@ async fn ready(order: &mut Order) -> Result<(), AcmeError> {
     Ok(())
 }
 
-/// What the authority says of the first host that it is not convinced of.
-async fn why(order: &mut Order) -> AcmeError {
+/// Returns the CA's error for the first failed challenge.
+async fn challenge_error(order: &mut Order) -> AcmeError {
     let mut authorizations = order.authorizations();
     while let Some(Ok(mut authorization)) = authorizations.next().await {
         if authorization.refresh().await.is_err() {
@@ -105,8 +111,8 @@ async fn why(order: &mut Order) -> AcmeError {
         }
         let problem = authorization.challenges.iter().find_map(|challenge| challenge.error.as_ref());
         if let Some(problem) = problem {
-            return AcmeError::Unconvinced(format!("{}: {problem}", authorization.identifier()));
+            return AcmeError::ChallengeFailed(format!("{}: {problem}", authorization.identifier()));
         }
     }
-    AcmeError::Silent
+    AcmeError::OrderRejected
 }

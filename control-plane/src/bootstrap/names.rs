@@ -1,60 +1,56 @@
-//! Names of nodes and masters in the store: taken by the first who joins under one, and bound to that one's key.
+//! Reserves node and master names in the store. The first machine to join under a name gets it, and the name is bound
+//! to that machine's key.
 
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
+use xebec_apiserver::authn::certificate::KeyHash;
+use xebec_apiserver::authn::credentials::{BoundKey, NameRecord, name_key, name_record};
+use xebec_apiserver::backend::Backend;
 use xebec_kv::{Compare, Op, Txn};
 use xebec_proto::v1::Role;
 use xebec_store::StoreError;
 
-use crate::authn::certificate::KeyHash;
-use crate::authn::credentials::{BoundKey, NameRecord, name_key, name_record};
-use crate::backend::Backend;
+/// A joining machine registers within seconds. A name that is still unused after this time can be claimed again, so
+/// that a machine that lost its key while joining does not block its own name.
+const UNUSED_NAME_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
-/// Who joins registers within seconds. A name that nobody has come to use by then may be taken again, so that a joiner which lost
-/// its key on the way does not block its own name.
-const UNUSED_FOR: SignedDuration = SignedDuration::from_mins(10);
-
-/// Why a name was not bound.
+/// The reason why a name could not be bound.
 #[derive(Debug, thiserror::Error)]
 pub enum NamesError {
-    /// Somebody else has it.
+    /// The name is bound to another key.
     #[error(
-        "the name {name} was taken by another who joined just now: choose another name, or try again in 10 minutes"
+        "the name {name} was taken by another machine that just joined: choose another name, or try again in \
+         10 minutes"
     )]
-    Taken {
-        /// Which.
-        name: String,
-    },
-    /// The one who renews is not the one who joined.
+    Taken { name: String },
+    /// The key presented for renewal is not bound to the name.
     #[error("this node is not part of the cluster any more: join with a token")]
     NotBound,
-    /// The store could not do it.
-    #[error("the store cannot bind the name")]
+    #[error("failed to bind the name in the store")]
     Store(#[from] StoreError),
 }
 
 impl NamesError {
-    /// Whether trying again would come to the same.
-    pub fn is_final(&self) -> bool {
+    /// Whether a retry would fail in the same way.
+    pub fn is_permanent(&self) -> bool {
         matches!(self, Self::Taken { .. })
     }
 }
 
-/// The cluster's names.
+/// The name records of the cluster.
 #[derive(Clone)]
 pub struct Names {
     store: Arc<dyn Backend>,
 }
 
 impl Names {
-    /// Those in this store.
     pub fn new(store: Arc<dyn Backend>) -> Self {
         Self { store }
     }
 
-    /// Binds a name, which no node or master of the cluster has, to a key. The same key may try again.
+    /// Binds a name that no existing node or master has to a key. A retry with the same key succeeds.
     pub async fn claim(
         &self,
         role: Role,
@@ -64,12 +60,12 @@ impl Names {
         deadline: Instant,
     ) -> Result<(), NamesError> {
         let record = NameRecord::new(key, now);
-        let place = name_key(role, name);
+        let store_key = name_key(role, name);
         let condition = match name_record(&self.store.state(), role, name) {
-            None => Compare::absent(place),
-            Some((held, _)) if held.keys == record.keys => return Ok(()),
-            Some((held, revision)) if now.duration_since(held.since) >= UNUSED_FOR => {
-                Compare::unchanged(place, revision)
+            None => Compare::absent(store_key),
+            Some((existing, _)) if existing.keys == record.keys => return Ok(()),
+            Some((existing, revision)) if now.duration_since(existing.since) >= UNUSED_NAME_TIMEOUT => {
+                Compare::unchanged(store_key, revision)
             }
             Some(_) => return Err(NamesError::Taken { name: name.to_owned() }),
         };
@@ -77,50 +73,50 @@ impl Names {
         if taken { Err(NamesError::Taken { name: name.to_owned() }) } else { Ok(()) }
     }
 
-    /// Binds a node's name to a new key too, for the holder of the key that it is bound to.
+    /// Binds a node's name to an additional new key. The presented key must already be bound to the name.
     pub async fn renew(
         &self,
         name: &str,
-        shown: &KeyHash,
+        presented: &KeyHash,
         new: &BoundKey,
         deadline: Instant,
     ) -> Result<(), NamesError> {
         self.store.read_barrier(deadline).await?;
-        let (held, revision) = name_record(&self.store.state(), Role::Agent, name).ok_or(NamesError::NotBound)?;
-        if !held.binds(shown) {
+        let (existing, revision) = name_record(&self.store.state(), Role::Agent, name).ok_or(NamesError::NotBound)?;
+        if !existing.binds(presented) {
             return Err(NamesError::NotBound);
         }
         let condition = Compare::unchanged(name_key(Role::Agent, name), revision);
-        let done = self.put(Role::Agent, name, &held.renewed(shown, new), condition, deadline).await?;
+        let done = self.put(Role::Agent, name, &existing.renewed(presented, new), condition, deadline).await?;
         if done { Ok(()) } else { Err(NamesError::NotBound) }
     }
 
-    /// Binds a node's name to a key whose certificate has been approved: a name that is free, or, where the node itself has asked,
-    /// the node's own.
+    /// Binds a node's name to the key of an approved certificate. The name must be free, unless the node requested the
+    /// certificate itself (`is_self_request`).
     pub async fn approve(
         &self,
         name: &str,
         key: &BoundKey,
-        by_itself: bool,
+        is_self_request: bool,
         now: Timestamp,
         deadline: Instant,
     ) -> Result<(), NamesError> {
         self.store.read_barrier(deadline).await?;
-        let Some((held, revision)) = name_record(&self.store.state(), Role::Agent, name) else {
+        let Some((existing, revision)) = name_record(&self.store.state(), Role::Agent, name) else {
             return self.claim(Role::Agent, name, key, now, deadline).await;
         };
-        if held.binds(&key.hash) {
+        if existing.binds(&key.hash) {
             return Ok(());
         }
-        if !by_itself {
+        if !is_self_request {
             return Err(NamesError::Taken { name: name.to_owned() });
         }
         let condition = Compare::unchanged(name_key(Role::Agent, name), revision);
-        let done = self.put(Role::Agent, name, &held.extended(key), condition, deadline).await?;
+        let done = self.put(Role::Agent, name, &existing.extended(key), condition, deadline).await?;
         if done { Ok(()) } else { Err(NamesError::NotBound) }
     }
 
-    /// Forgets a name: whoever has it must join again.
+    /// Deletes a name's record, so that its holder must join again.
     pub async fn release(&self, role: Role, name: &str, deadline: Instant) -> Result<(), NamesError> {
         let success = vec![Op::Delete { key: name_key(role, name) }];
         self.store.txn_freeing(Txn { compares: Vec::new(), success, failure: Vec::new() }, deadline).await?;
@@ -145,29 +141,30 @@ impl Names {
 mod tests {
     use std::time::Duration;
 
+    use xebec_apiserver::cache::{Cache, Limits};
+    use xebec_apiserver::testing::MemoryStore;
+
     use super::*;
-    use crate::cache::{Cache, Limits};
-    use crate::registry::testing::MemoryStore;
 
     fn names() -> Names {
         Names::new(MemoryStore::new(Cache::new(Limits::default())))
     }
 
-    fn certified(key: u8) -> BoundKey {
+    fn bound_key(key: u8) -> BoundKey {
         BoundKey { hash: [key; 32], until: None }
     }
 
     async fn claim(names: &Names, key: u8, at: i64) -> Result<(), NamesError> {
         let now = Timestamp::from_second(at).unwrap();
-        names.claim(Role::Agent, "n1", &certified(key), now, Instant::now() + Duration::from_secs(1)).await
+        names.claim(Role::Agent, "n1", &bound_key(key), now, Instant::now() + Duration::from_secs(1)).await
     }
 
-    async fn renew(names: &Names, shown: u8, new: u8) -> Result<(), NamesError> {
-        names.renew("n1", &[shown; 32], &certified(new), Instant::now() + Duration::from_secs(1)).await
+    async fn renew(names: &Names, presented: u8, new: u8) -> Result<(), NamesError> {
+        names.renew("n1", &[presented; 32], &bound_key(new), Instant::now() + Duration::from_secs(1)).await
     }
 
     #[tokio::test]
-    async fn of_two_who_join_under_one_name_one_is_refused() {
+    async fn second_claim_of_a_name_is_rejected_until_timeout() {
         let names = names();
         claim(&names, 1, 1000).await.unwrap();
         claim(&names, 1, 1001).await.unwrap();
@@ -177,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_renewal_whose_answer_was_lost_can_be_tried_again() {
+    async fn renewal_can_be_retried_after_lost_response() {
         let names = names();
         claim(&names, 1, 0).await.unwrap();
         renew(&names, 1, 2).await.unwrap();
@@ -188,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_released_name_is_bound_to_nobody() {
+    async fn released_name_is_unbound_and_claimable() {
         let names = names();
         claim(&names, 1, 0).await.unwrap();
         names.release(Role::Agent, "n1", Instant::now() + Duration::from_secs(1)).await.unwrap();

@@ -1,41 +1,42 @@
-//! A join token as the store keeps it, and whether what a joiner shows fits it. Clock and randomness are arguments.
+//! The stored form of a join token, and the check of a presented token against it. Time and randomness are passed in.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+use xebec_apiserver::environment::rfc3339;
 use xebec_proto::token::hex;
 use xebec_proto::v1::{self, Role};
 
-use crate::environment::rfc3339;
+pub use crate::compat::deprecated_bootstrap_record_aliases::*;
 
-/// How long a token may be used when its maker does not say.
+/// The default lifetime of a token.
 pub const DEFAULT_TTL: SignedDuration = SignedDuration::from_hours(24);
-/// An invitation that is valid for longer is a password.
+/// The maximum lifetime. A longer-lived token would effectively be a password.
 pub const MAX_TTL: SignedDuration = SignedDuration::from_hours(365 * 24);
 
-/// What a new token is made from.
+/// The random input for a new token.
 pub struct Seed {
-    /// 40 bits: names the token.
+    /// 40 bits that identify the token.
     pub id: [u8; 5],
-    /// 160 bits: more than anybody can guess, so one round of SHA-256 keeps it.
+    /// 160 bits. That cannot be guessed, so a single round of SHA-256 is enough to protect it.
     pub secret: [u8; 20],
-    /// Makes equal secrets differ at rest.
+    /// Makes the stored hashes of equal secrets differ.
     pub salt: [u8; 16],
 }
 
-/// What a token lets join.
+/// The role in which a token lets a machine join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TokenRole {
-    /// Masters. Whoever holds it gets the cluster's CA keys.
+    /// Masters. The holder of such a token receives the cluster's CA keys.
     Server,
     /// Nodes.
     Agent,
 }
 
 impl TokenRole {
-    /// As the wire says it; `None` when it says nothing.
+    /// Converts from the protobuf enum. Returns `None` if the role is unspecified.
     pub fn from_wire(role: Role) -> Option<Self> {
         match role {
             Role::Server => Some(Self::Server),
@@ -44,7 +45,7 @@ impl TokenRole {
         }
     }
 
-    /// For the wire.
+    /// Converts to the protobuf enum.
     pub fn to_wire(self) -> Role {
         match self {
             Self::Server => Role::Server,
@@ -52,8 +53,8 @@ impl TokenRole {
         }
     }
 
-    /// As commands and messages say it.
-    pub fn word(self) -> &'static str {
+    /// The role's name in commands and messages.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Server => "server",
             Self::Agent => "agent",
@@ -61,50 +62,46 @@ impl TokenRole {
     }
 }
 
-/// A token at rest. The secret is not in it.
+/// A stored token. It does not contain the secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenRecord {
-    /// Names it.
     pub id: String,
-    /// What it lets join.
     pub role: TokenRole,
-    /// For people.
+    /// A free-form description.
     pub description: String,
-    /// When it was made.
     pub created: Timestamp,
-    /// From when on it is refused.
+    /// The token is rejected from this time on.
     pub expires: Timestamp,
     salt: String,
     hash: String,
 }
 
-/// Why a token is refused.
+/// The reason why a join token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum TokenRefusal {
-    /// No token of this id.
-    #[error("this join token does not exist (any more): make a new one with `xebec token create`")]
+pub enum JoinTokenError {
+    /// No token has this ID.
+    #[error("this join token does not exist: create a new one with `xebec token create`")]
     Unknown,
-    /// The id is known, the secret is not its own.
-    #[error("the join token's secret is wrong: was the token copied whole?")]
+    /// The ID exists, but the secret does not match.
+    #[error("the join token's secret is wrong: check that the whole token was copied")]
     Secret,
-    /// Too late.
-    #[error("this join token has expired: make a new one with `xebec token create`")]
+    #[error("this join token has expired: create a new one with `xebec token create`")]
     Expired,
-    /// Another role.
-    #[error("this join token is for role {}, not for this one", role.word())]
+    /// The token is for another role.
+    #[error("this join token is for role {}, not for this one", role.as_str())]
     Role {
-        /// The role it is for.
+        /// The token's role.
         role: TokenRole,
     },
 }
 
 impl TokenRecord {
-    /// A new token and its secret, which is in no other place.
+    /// Creates a token and returns it with its secret, which is not stored anywhere.
     pub fn create(
         role: TokenRole,
         description: &str,
-        life: SignedDuration,
+        ttl: SignedDuration,
         now: Timestamp,
         seed: &Seed,
     ) -> (Self, String) {
@@ -115,34 +112,34 @@ impl TokenRecord {
             role,
             description: description.to_owned(),
             created: now,
-            expires: now.checked_add(life).unwrap_or(Timestamp::MAX),
+            expires: now.checked_add(ttl).unwrap_or(Timestamp::MAX),
             hash: digest(&salt, &secret),
             salt,
         };
         (record, secret)
     }
 
-    /// Whether this secret may be used for this role now. Role and date are told to holders of the secret only.
-    pub fn check(&self, secret: &str, role: TokenRole, now: Timestamp) -> Result<(), TokenRefusal> {
-        let same = digest(&self.salt, secret).as_bytes().ct_eq(self.hash.as_bytes());
-        if !bool::from(same) {
-            return Err(TokenRefusal::Secret);
+    /// Checks that `secret` is valid for `role` at `now`. The secret is checked first, so only its holders learn the
+    /// role or the expiry.
+    pub fn check(&self, secret: &str, role: TokenRole, now: Timestamp) -> Result<(), JoinTokenError> {
+        let matches = digest(&self.salt, secret).as_bytes().ct_eq(self.hash.as_bytes());
+        if !bool::from(matches) {
+            return Err(JoinTokenError::Secret);
         }
         if self.is_expired(now) {
-            return Err(TokenRefusal::Expired);
+            return Err(JoinTokenError::Expired);
         }
         if self.role != role {
-            return Err(TokenRefusal::Role { role: self.role });
+            return Err(JoinTokenError::Role { role: self.role });
         }
         Ok(())
     }
 
-    /// Whether it is too late for it.
     pub fn is_expired(&self, now: Timestamp) -> bool {
         now >= self.expires
     }
 
-    /// As `xebec token list` shows it.
+    /// Converts to the form that `xebec token list` shows.
     pub fn to_wire(&self, now: Timestamp) -> v1::Token {
         v1::Token {
             id: self.id.clone(),
@@ -165,31 +162,31 @@ mod tests {
 
     const SEED: Seed = Seed { id: [1; 5], secret: [2; 20], salt: [3; 16] };
 
-    fn check(secret: &str, role: TokenRole, hours: i64) -> Result<(), TokenRefusal> {
-        let born = Timestamp::UNIX_EPOCH;
-        let (record, _) = TokenRecord::create(TokenRole::Agent, "", DEFAULT_TTL, born, &SEED);
-        record.check(secret, role, born + SignedDuration::from_hours(hours))
+    fn check(secret: &str, role: TokenRole, hours: i64) -> Result<(), JoinTokenError> {
+        let created_at = Timestamp::UNIX_EPOCH;
+        let (record, _) = TokenRecord::create(TokenRole::Agent, "", DEFAULT_TTL, created_at, &SEED);
+        record.check(secret, role, created_at + SignedDuration::from_hours(hours))
     }
 
     #[test]
-    fn a_token_is_good_for_its_role_until_it_expires() {
+    fn token_is_valid_for_its_role_until_expiry() {
         let secret = "02".repeat(20);
         assert_eq!(check(&secret, TokenRole::Agent, 23), Ok(()));
-        assert_eq!(check(&secret, TokenRole::Agent, 24), Err(TokenRefusal::Expired));
-        assert_eq!(check(&secret, TokenRole::Server, 1), Err(TokenRefusal::Role { role: TokenRole::Agent }));
+        assert_eq!(check(&secret, TokenRole::Agent, 24), Err(JoinTokenError::Expired));
+        assert_eq!(check(&secret, TokenRole::Server, 1), Err(JoinTokenError::Role { role: TokenRole::Agent }));
     }
 
     #[test]
-    fn a_wrong_secret_learns_neither_role_nor_date() {
-        assert_eq!(check("wrong", TokenRole::Server, 48), Err(TokenRefusal::Secret));
-        assert_eq!(check("", TokenRole::Agent, 0), Err(TokenRefusal::Secret));
+    fn wrong_secret_reveals_neither_role_nor_expiry() {
+        assert_eq!(check("wrong", TokenRole::Server, 48), Err(JoinTokenError::Secret));
+        assert_eq!(check("", TokenRole::Agent, 0), Err(JoinTokenError::Secret));
     }
 
     #[test]
-    fn the_secret_is_not_at_rest() {
+    fn secret_is_not_stored() {
         let (record, secret) = TokenRecord::create(TokenRole::Agent, "d", DEFAULT_TTL, Timestamp::UNIX_EPOCH, &SEED);
-        let kept = serde_json::to_string(&record).unwrap();
-        assert!(!kept.contains(&secret));
-        assert_eq!(serde_json::from_str::<TokenRecord>(&kept).unwrap(), record);
+        let stored = serde_json::to_string(&record).unwrap();
+        assert!(!stored.contains(&secret));
+        assert_eq!(serde_json::from_str::<TokenRecord>(&stored).unwrap(), record);
     }
 }

@@ -1,7 +1,8 @@
-//! The gRPC service that somebody without a certificate may call.
+//! The gRPC service that clients may call without a certificate.
 //!
-//! With a token it admits new masters and nodes. Without one it renews: a node that shows its valid certificate gets a new one in
-//! the same name, as long as its Node object exists and the name is bound to the key that it shows.
+//! With a token, it lets new masters and nodes join. Without one, it renews certificates: a node that presents a valid
+//! certificate gets a new one for the same name, as long as its Node object exists and the name is bound to the
+//! presented key.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,80 +11,92 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
+use xebec_apiserver::authn::User;
+use xebec_apiserver::authn::certificate::ClientCertificate;
+use xebec_apiserver::authn::credentials::BoundKey;
+use xebec_apiserver::request::RemoteAddress;
 use xebec_proto::v1::bootstrap_server::Bootstrap;
 use xebec_proto::v1::{JoinRequest, JoinResponse};
 
-use super::admit::{AdmitError, Admitter, ClusterFacts};
+use super::admit::{AdmitError, Admitter, JoinClusterInfo};
 use super::limiter::FailureLimiter;
 use super::names::{Names, NamesError};
 use super::record::TokenRole;
 use super::tokens::{Tokens, TokensError};
-use crate::authn::User;
-use crate::authn::certificate::ClientCertificate;
-use crate::authn::credentials::BoundKey;
-use crate::request::RemoteAddress;
+pub use crate::compat::deprecated_bootstrap_service_aliases::*;
 
-const DEADLINE: Duration = Duration::from_secs(5);
+const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Tells what a joiner needs to know; implemented by the assembled master.
-pub trait Facts: Send + Sync {
-    /// As of now, for somebody who wants to join under this name.
-    fn facts(&self, role: TokenRole, name: &str) -> ClusterFacts;
+/// Provides the cluster information for a join. Implemented by the master.
+pub trait ClusterInfoSource: Send + Sync {
+    /// Returns the current information for a machine that wants to join under `name`.
+    fn facts(&self, role: TokenRole, name: &str) -> JoinClusterInfo;
 }
 
-/// Bootstrap.Join.
+/// Implements `Bootstrap.Join`.
 pub struct BootstrapService {
     tokens: Tokens,
     names: Names,
     admitter: Admitter,
-    facts: Arc<dyn Facts>,
+    cluster_info: Arc<dyn ClusterInfoSource>,
     limiter: FailureLimiter,
 }
 
 impl BootstrapService {
-    /// Admits with these tokens and authorities.
-    pub fn new(tokens: Tokens, names: Names, admitter: Admitter, facts: Arc<dyn Facts>) -> Self {
-        Self { tokens, names, admitter, facts, limiter: FailureLimiter::default() }
+    pub fn new(tokens: Tokens, names: Names, admitter: Admitter, cluster_info: Arc<dyn ClusterInfoSource>) -> Self {
+        Self { tokens, names, admitter, cluster_info, limiter: FailureLimiter::default() }
     }
 
-    async fn admit(&self, from: IpAddr, asked: &JoinRequest) -> Result<JoinResponse, Status> {
+    async fn admit(&self, from: IpAddr, join_request: &JoinRequest) -> Result<JoinResponse, Status> {
         if !self.limiter.allows(from, Instant::now()) {
             return Err(Status::resource_exhausted(
                 "too many failed attempts to join from this address: wait a minute",
             ));
         }
-        let role = wanted_role(asked)?;
-        let checked = self.tokens.check(&asked.token_id, &asked.token_secret, role, Instant::now() + DEADLINE).await;
-        if let Err(TokensError::Refused(refusal)) = &checked {
-            self.limiter.failed(from, Instant::now());
-            tracing::warn!(%from, name = asked.name, %refusal, "a joiner was refused");
+        let role = requested_role(join_request)?;
+        let checked = self
+            .tokens
+            .check(&join_request.token_id, &join_request.token_secret, role, Instant::now() + STORE_TIMEOUT)
+            .await;
+        if let Err(TokensError::Refused(error)) = &checked {
+            self.limiter.record_failure(from, Instant::now());
+            tracing::warn!(%from, name = join_request.name, refusal = %error, "rejected join request");
         }
         checked.map_err(token_status)?;
-        let given = self.sign(role, asked, self.facts.facts(role, &asked.name))?;
-        let deadline = Instant::now() + DEADLINE;
-        let key = key_of(&given)?;
-        let claimed = self.names.claim(role.to_wire(), &asked.name, &key, Timestamp::now(), deadline).await;
+        let response = self.sign(role, join_request, self.cluster_info.facts(role, &join_request.name))?;
+        let deadline = Instant::now() + STORE_TIMEOUT;
+        let key = issued_key(&response)?;
+        let claimed = self.names.claim(role.to_wire(), &join_request.name, &key, Timestamp::now(), deadline).await;
         claimed.map_err(names_status)?;
-        tracing::info!(%from, name = asked.name, ?role, "joined");
-        Ok(given)
+        tracing::info!(%from, name = join_request.name, ?role, "joined");
+        Ok(response)
     }
 
-    async fn renew(&self, shown: &ClientCertificate, asked: &JoinRequest) -> Result<JoinResponse, Status> {
-        let own = shown.user.node_name().is_some_and(|name| name == asked.name);
-        if !own || wanted_role(asked)? != TokenRole::Agent {
-            return Err(Status::permission_denied(
-                "without a token a node may renew its own certificate and nothing else",
-            ));
+    async fn renew(&self, presented: &ClientCertificate, join_request: &JoinRequest) -> Result<JoinResponse, Status> {
+        let is_own_name = presented.user.node_name().is_some_and(|name| name == join_request.name);
+        if !is_own_name || requested_role(join_request)? != TokenRole::Agent {
+            return Err(Status::permission_denied("without a token, a node can only renew its own certificate"));
         }
-        let facts = self.facts.facts(TokenRole::Agent, &asked.name);
-        let given = self.admitter.renew(asked, &facts, Timestamp::now(), shown.not_after).map_err(admit_status)?;
-        let renewed = self.names.renew(&asked.name, &shown.key, &key_of(&given)?, Instant::now() + DEADLINE).await;
+        let cluster_info = self.cluster_info.facts(TokenRole::Agent, &join_request.name);
+        let response = self
+            .admitter
+            .renew(join_request, &cluster_info, Timestamp::now(), presented.not_after)
+            .map_err(admit_status)?;
+        let renewed = self
+            .names
+            .renew(&join_request.name, &presented.key, &issued_key(&response)?, Instant::now() + STORE_TIMEOUT)
+            .await;
         renewed.map_err(names_status)?;
-        Ok(given)
+        Ok(response)
     }
 
-    fn sign(&self, role: TokenRole, asked: &JoinRequest, facts: ClusterFacts) -> Result<JoinResponse, Status> {
-        self.admitter.admit(role, asked, &facts, Timestamp::now()).map_err(admit_status)
+    fn sign(
+        &self,
+        role: TokenRole,
+        join_request: &JoinRequest,
+        cluster_info: JoinClusterInfo,
+    ) -> Result<JoinResponse, Status> {
+        self.admitter.admit(role, join_request, &cluster_info, Timestamp::now()).map_err(admit_status)
     }
 }
 
@@ -91,37 +104,39 @@ impl BootstrapService {
 impl Bootstrap for BootstrapService {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let certificate = request.extensions().get::<Arc<ClientCertificate>>().cloned();
-        let is_somebody = request.extensions().get::<Arc<User>>().is_some();
+        let is_authenticated = request.extensions().get::<Arc<User>>().is_some();
         let from = *request
             .extensions()
             .get::<RemoteAddress>()
-            .ok_or_else(|| Status::internal("the listener has not said where the request came from"))?;
-        let asked = request.into_inner();
+            .ok_or_else(|| Status::internal("the request has no remote address"))?;
+        let join_request = request.into_inner();
         match certificate {
-            Some(certificate) if is_somebody && asked.token_id.is_empty() => self.renew(&certificate, &asked).await,
-            _ => self.admit(from.ip(), &asked).await,
+            Some(certificate) if is_authenticated && join_request.token_id.is_empty() => {
+                self.renew(&certificate, &join_request).await
+            }
+            _ => self.admit(from.ip(), &join_request).await,
         }
         .map(Response::new)
     }
 }
 
-fn wanted_role(asked: &JoinRequest) -> Result<TokenRole, Status> {
-    TokenRole::from_wire(asked.role()).ok_or_else(|| Status::invalid_argument("role must be server or agent"))
+fn requested_role(join_request: &JoinRequest) -> Result<TokenRole, Status> {
+    TokenRole::from_wire(join_request.role()).ok_or_else(|| Status::invalid_argument("role must be server or agent"))
 }
 
-/// The key of the certificate that was signed.
-fn key_of(given: &JoinResponse) -> Result<BoundKey, Status> {
-    let unreadable = |error: &dyn std::error::Error| Status::internal(error.to_string());
-    let chain = xebec_proto::tls::certificates(given.client_certificate.as_bytes()).map_err(|e| unreadable(&e))?;
+/// Returns the key of the issued client certificate.
+fn issued_key(response: &JoinResponse) -> Result<BoundKey, Status> {
+    let internal = |error: &dyn std::error::Error| Status::internal(error.to_string());
+    let chain = xebec_proto::tls::certificates(response.client_certificate.as_bytes()).map_err(|e| internal(&e))?;
     let leaf = chain.first().ok_or_else(|| Status::internal("no certificate was signed"))?;
-    Ok(BoundKey::from(&ClientCertificate::read(leaf).map_err(|error| unreadable(&error))?))
+    Ok(BoundKey::from(&ClientCertificate::read(leaf).map_err(|error| internal(&error))?))
 }
 
 fn names_status(error: NamesError) -> Status {
     match error {
         NamesError::Taken { .. } => Status::already_exists(error.to_string()),
         NamesError::NotBound => Status::permission_denied(error.to_string()),
-        NamesError::Store(source) => crate::backend::store_status(source),
+        NamesError::Store(source) => xebec_apiserver::backend::store_status(source),
     }
 }
 
@@ -129,7 +144,7 @@ fn token_status(error: TokensError) -> Status {
     match error {
         TokensError::Refused(refusal) => Status::unauthenticated(refusal.to_string()),
         TokensError::TooMany => Status::resource_exhausted(error.to_string()),
-        TokensError::Store { source, .. } => crate::backend::store_status(source),
+        TokensError::Store { source, .. } => xebec_apiserver::backend::store_status(source),
         TokensError::Record { .. } => Status::internal(error.to_string()),
     }
 }

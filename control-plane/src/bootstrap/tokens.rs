@@ -1,4 +1,4 @@
-//! Join tokens in the store: made, listed, deleted, and put to the test.
+//! Creates, lists, deletes and verifies the join tokens in the store.
 
 use std::sync::Arc;
 
@@ -9,38 +9,34 @@ use xebec_kv::{Compare, Op, OpResponse, Txn};
 use xebec_proto::token::JoinToken;
 use xebec_store::{Store, StoreError};
 
-use super::record::{Seed, TokenRecord, TokenRefusal, TokenRole};
+use super::record::{JoinTokenError, Seed, TokenRecord, TokenRole};
 use crate::pki::Pki;
 
-/// Where tokens live. No API serves this place; the watch cache ignores it.
+/// The key prefix of tokens. No API serves it, and the watch cache ignores it.
 pub const PREFIX: &str = "/bootstrap/tokens/";
-/// Enough for any operator; a loop that makes tokens is stopped here.
+/// Enough for any operator, but stops a runaway loop that creates tokens.
 const MAX_TOKENS: usize = 1000;
 
-/// Why an operation on tokens failed.
+/// An error from an operation on join tokens.
 #[derive(Debug, thiserror::Error)]
 pub enum TokensError {
-    /// What the joiner shows is not good.
+    /// The presented token is invalid.
     #[error(transparent)]
-    Refused(#[from] TokenRefusal),
-    /// There are `MAX_TOKENS` that have not expired.
-    #[error("there are {MAX_TOKENS} join tokens: delete some with `xebec token delete`")]
+    Refused(#[from] JoinTokenError),
+    /// `MAX_TOKENS` unexpired tokens already exist.
+    #[error("the limit of {MAX_TOKENS} join tokens is reached: delete some with `xebec token delete`")]
     TooMany,
-    /// The store could not do it.
-    #[error("the store cannot {operation} join tokens")]
+    #[error("failed to {operation} join tokens in the store")]
     Store {
         /// `read` or `write`.
         operation: &'static str,
-        /// Its answer.
         #[source]
         source: StoreError,
     },
-    /// What the store holds is no token.
-    #[error("the join token {id} in the store cannot be read")]
+    /// A stored token cannot be decoded.
+    #[error("failed to decode stored join token {id}")]
     Record {
-        /// Which one.
         id: String,
-        /// What is wrong with it.
         #[source]
         source: serde_json::Error,
     },
@@ -54,27 +50,27 @@ pub struct Tokens {
 }
 
 impl Tokens {
-    /// Those of this store, for joiners that will see this master's CA.
+    /// Stores tokens in `store`. New tokens carry the hash of the serving CA in `pki`.
     pub fn new(store: Store, pki: Arc<Pki>) -> Self {
         Self { store, pki }
     }
 
-    /// Makes one, and removes what has expired. The only place where the secret is seen.
+    /// Creates a token and deletes expired ones. This is the only time that the secret is returned.
     pub async fn create(
         &self,
         role: TokenRole,
         description: &str,
-        life: SignedDuration,
+        ttl: SignedDuration,
         deadline: Instant,
     ) -> Result<JoinToken, TokensError> {
         let now = Timestamp::now();
         let seed = Seed { id: rand::random(), secret: rand::random(), salt: rand::random() };
-        let (record, secret) = TokenRecord::create(role, description, life, now, &seed);
+        let (record, secret) = TokenRecord::create(role, description, ttl, now, &seed);
         let (expired, valid): (Vec<_>, Vec<_>) = self.all()?.into_iter().partition(|token| token.is_expired(now));
         if valid.len() >= MAX_TOKENS {
             return Err(TokensError::TooMany);
         }
-        let value = serde_json::to_vec(&record).expect("a record of strings and dates has a JSON form");
+        let value = serde_json::to_vec(&record).expect("strings and timestamps always serialize to JSON");
         let put = Op::Put { key: key(&record.id), value: value.into(), lease: 0 };
         let removals = expired.iter().take(MAX_TOKENS).map(|token| Op::Delete { key: key(&token.id) });
         let txn = Txn {
@@ -82,39 +78,39 @@ impl Tokens {
             success: removals.chain([put]).collect(),
             failure: Vec::new(),
         };
-        self.store.txn(txn, deadline).await.map_err(writing)?;
-        Ok(JoinToken { ca_hash: self.pki.authorities().serving.hash(), id: record.id, secret })
+        self.store.txn(txn, deadline).await.map_err(write_error)?;
+        Ok(JoinToken { ca_hash: self.pki.cas().serving.hash(), id: record.id, secret })
     }
 
-    /// All of them, expired ones too, by id.
+    /// Lists all tokens by ID, including expired ones.
     pub async fn list(&self, deadline: Instant) -> Result<Vec<TokenRecord>, TokensError> {
-        self.store.read_barrier(deadline).await.map_err(reading)?;
+        self.store.read_barrier(deadline).await.map_err(read_error)?;
         self.all()
     }
 
-    /// Removes one. Whether there was one.
+    /// Deletes a token and returns whether it existed.
     pub async fn delete(&self, id: &str, deadline: Instant) -> Result<bool, TokensError> {
         let txn = Txn { compares: Vec::new(), success: vec![Op::Delete { key: key(id) }], failure: Vec::new() };
-        let outcome = self.store.txn(txn, deadline).await.map_err(writing)?;
+        let outcome = self.store.txn(txn, deadline).await.map_err(write_error)?;
         Ok(outcome.responses.iter().any(|response| matches!(response, OpResponse::Deleted { count: 1 })))
     }
 
-    /// Removes all of them.
+    /// Deletes all tokens.
     pub async fn delete_all(&self, deadline: Instant) -> Result<(), TokensError> {
         for tokens in self.list(deadline).await?.chunks(MAX_TOKENS) {
             let success = tokens.iter().map(|token| Op::Delete { key: key(&token.id) }).collect();
             self.store
                 .txn(Txn { compares: Vec::new(), success, failure: Vec::new() }, deadline)
                 .await
-                .map_err(writing)?;
+                .map_err(write_error)?;
         }
         Ok(())
     }
 
-    /// Whether a joiner may join with this, as of now: a token that was deleted anywhere is refused here.
+    /// Verifies a token with a linearizable read, so that a token deleted on any master is rejected.
     pub async fn check(&self, id: &str, secret: &str, role: TokenRole, deadline: Instant) -> Result<(), TokensError> {
-        self.store.read_barrier(deadline).await.map_err(reading)?;
-        let found = self.store.state().get(&key(id)).ok_or(TokenRefusal::Unknown)?;
+        self.store.read_barrier(deadline).await.map_err(read_error)?;
+        let found = self.store.state().get(&key(id)).ok_or(JoinTokenError::Unknown)?;
         Ok(parse(&found.value, id)?.check(secret, role, Timestamp::now())?)
     }
 
@@ -135,10 +131,10 @@ fn parse(value: &[u8], id: &str) -> Result<TokenRecord, TokensError> {
     serde_json::from_slice(value).map_err(|source| TokensError::Record { id: id.to_owned(), source })
 }
 
-fn reading(source: StoreError) -> TokensError {
+fn read_error(source: StoreError) -> TokensError {
     TokensError::Store { operation: "read", source }
 }
 
-fn writing(source: StoreError) -> TokensError {
+fn write_error(source: StoreError) -> TokensError {
     TokensError::Store { operation: "write", source }
 }

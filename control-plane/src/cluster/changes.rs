@@ -1,6 +1,7 @@
-//! Removing a master, and handing leadership over: asked of any master, done by the leader.
+//! Removes masters and transfers leadership. Any master accepts the request, and the leader performs it.
 //!
-//! While leadership moves, nobody may lead for a moment; the master that was asked tries again until its deadline.
+//! During a leader change there may briefly be no leader, so the master that received the request retries until its
+//! deadline.
 
 use std::time::Duration;
 
@@ -13,40 +14,41 @@ use xebec_store::{MemberStatus, StoreStatus};
 
 use super::deadlines::{CHANGE_TIMEOUT, FORWARDED_CHANGE_TIMEOUT};
 use super::peers::forwarded;
-use super::service::{ClusterService, LEADER_TIMEOUT, leader_address, wire_member};
+use super::service::{ClusterService, LEADER_CONNECT_TIMEOUT, leader_address, wire_member};
 use super::store_status;
 
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl ClusterService {
-    /// Removes the member of this name or id.
-    pub(super) async fn remove(&self, wanted: &str, may_forward: bool) -> Result<RemoveMemberResponse, Status> {
-        until_led(may_forward, |deadline| self.remove_once(wanted, may_forward, deadline)).await
+    /// Removes the member with this name or ID.
+    pub(super) async fn remove(&self, name_or_id: &str, may_forward: bool) -> Result<RemoveMemberResponse, Status> {
+        retry_until_leader(may_forward, |deadline| self.remove_once(name_or_id, may_forward, deadline)).await
     }
 
-    /// Hands leadership to the member of this name or id; without one, to whoever has most of the log.
+    /// Transfers leadership to the member with this name or ID. If `to` is empty, picks the follower with the most
+    /// up-to-date log.
     pub(super) async fn transfer(&self, to: &str, may_forward: bool) -> Result<TransferLeaderResponse, Status> {
-        until_led(may_forward, |deadline| self.transfer_once(to, may_forward, deadline)).await
+        retry_until_leader(may_forward, |deadline| self.transfer_once(to, may_forward, deadline)).await
     }
 
     async fn remove_once(
         &self,
-        wanted: &str,
+        name_or_id: &str,
         may_forward: bool,
         deadline: Instant,
     ) -> Result<RemoveMemberResponse, Status> {
         let status = self.store.status();
         if !status.leadership.is_leader {
-            let request = forwarded(RemoveMemberRequest { member: wanted.to_owned() }, FORWARDED_CHANGE_TIMEOUT);
+            let request = forwarded(RemoveMemberRequest { member: name_or_id.to_owned() }, FORWARDED_CHANGE_TIMEOUT);
             return Ok(self.leader(&status, may_forward).await?.remove_member(request).await?.into_inner());
         }
-        let member = find(&status, wanted)?;
+        let member = find(&status, name_or_id)?;
         check_majority(&status, member)?;
         self.store.remove_member(member.member.id, deadline).await.map_err(store_status)?;
         let released = self.names.release(Role::Server, &member.member.name, deadline).await;
         released.map_err(|error| Status::unavailable(error.to_string()))?;
-        let left = self.store.status().members.iter().map(wire_member).collect();
-        Ok(RemoveMemberResponse { removed: Some(wire_member(member)), members: left })
+        let remaining = self.store.status().members.iter().map(wire_member).collect();
+        Ok(RemoveMemberResponse { removed: Some(wire_member(member)), members: remaining })
     }
 
     async fn transfer_once(
@@ -74,49 +76,55 @@ impl ClusterService {
         may_forward: bool,
     ) -> Result<ClusterClient<Channel>, Status> {
         let address = leader_address(status).filter(|_| may_forward);
-        let address = address.ok_or_else(|| Status::unavailable("this master does not lead, and knows no leader"))?;
-        self.masters.cluster(&address, LEADER_TIMEOUT).await
+        let address = address
+            .ok_or_else(|| Status::unavailable("this master is not the leader and does not know the current leader"))?;
+        self.masters.cluster(&address, LEADER_CONNECT_TIMEOUT).await
     }
 }
 
-/// Tries until the leader is found, or there is no time left.
-pub(super) async fn until_led<T, F>(may_forward: bool, once: impl Fn(Instant) -> F) -> Result<T, Status>
+/// Retries `once` while the leader is unavailable, until the deadline.
+pub(super) async fn retry_until_leader<T, F>(may_forward: bool, attempt: impl Fn(Instant) -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     loop {
-        let answer = once(deadline).await;
-        let is_lost = matches!(&answer, Err(status) if status.code() == Code::Unavailable);
-        if !is_lost || !may_forward || Instant::now() + PAUSE >= deadline {
-            return answer;
+        let result = attempt(deadline).await;
+        let is_unavailable = matches!(&result, Err(status) if status.code() == Code::Unavailable);
+        if !is_unavailable || !may_forward || Instant::now() + RETRY_DELAY >= deadline {
+            return result;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// The member of this name, or of this id in hexadecimal.
-fn find<'a>(status: &'a StoreStatus, wanted: &str) -> Result<&'a MemberStatus, Status> {
-    let id = u64::from_str_radix(wanted, 16).ok();
-    let by_name = status.members.iter().find(|one| one.member.name == wanted);
-    let found = by_name.or_else(|| status.members.iter().find(|one| Some(one.member.id) == id));
+/// Finds a member by name or by hexadecimal ID.
+fn find<'a>(status: &'a StoreStatus, name_or_id: &str) -> Result<&'a MemberStatus, Status> {
+    let id = u64::from_str_radix(name_or_id, 16).ok();
+    let by_name = status.members.iter().find(|candidate| candidate.member.name == name_or_id);
+    let found = by_name.or_else(|| status.members.iter().find(|candidate| Some(candidate.member.id) == id));
     found.ok_or_else(|| {
-        let mut names: Vec<&str> = status.members.iter().map(|one| one.member.name.as_str()).collect();
+        let mut names: Vec<&str> = status.members.iter().map(|candidate| candidate.member.name.as_str()).collect();
         names.sort_unstable();
-        Status::not_found(format!("there is no master {wanted:?}; the masters are {}", names.join(", ")))
+        Status::not_found(format!("there is no master {name_or_id:?}; the masters are {}", names.join(", ")))
     })
 }
 
 fn successor(status: &StoreStatus) -> Result<&MemberStatus, Status> {
-    let others = status.members.iter().filter(|one| one.voter && !one.leader && one.reachable == Some(true));
-    let best = others.max_by_key(|one| one.matched_index);
+    let others = status
+        .members
+        .iter()
+        .filter(|candidate| candidate.voter && !candidate.leader && candidate.reachable == Some(true));
+    let best = others.max_by_key(|candidate| candidate.matched_index);
     best.ok_or_else(|| Status::failed_precondition("no other master can be reached"))
 }
 
 fn check_successor(member: &MemberStatus) -> Result<(), Status> {
     let name = &member.member.name;
     if !member.voter {
-        return Err(Status::failed_precondition(format!("{name} does not vote, so it cannot lead")));
+        return Err(Status::failed_precondition(format!(
+            "{name} is not a voting member, so it cannot become the leader"
+        )));
     }
     if member.reachable != Some(true) {
         return Err(Status::failed_precondition(format!("{name} cannot be reached")));
@@ -124,19 +132,21 @@ fn check_successor(member: &MemberStatus) -> Result<(), Status> {
     Ok(())
 }
 
-/// Refuses a removal after which those that can be reached would be no majority of those that vote.
-fn check_majority(status: &StoreStatus, gone: &MemberStatus) -> Result<(), Status> {
-    let left = status.members.iter().filter(|one| one.voter && one.member.id != gone.member.id);
-    let (voters, reachable) = left
-        .fold((0, 0), |(voters, reachable), one| (voters + 1, reachable + usize::from(one.reachable == Some(true))));
-    if gone.voter && voters == 0 {
+/// Rejects a removal that would leave the reachable voters without a majority.
+fn check_majority(status: &StoreStatus, removed: &MemberStatus) -> Result<(), Status> {
+    let remaining =
+        status.members.iter().filter(|candidate| candidate.voter && candidate.member.id != removed.member.id);
+    let (voters, reachable) = remaining.fold((0, 0), |(voters, reachable), candidate| {
+        (voters + 1, reachable + usize::from(candidate.reachable == Some(true)))
+    });
+    if removed.voter && voters == 0 {
         return Err(Status::failed_precondition("the last master cannot be removed"));
     }
-    if gone.voter && reachable * 2 <= voters {
+    if removed.voter && reachable * 2 <= voters {
         return Err(Status::failed_precondition(format!(
-            "without {} only {reachable} of {voters} masters could be reached, which is no majority: nothing could be \
-             written any more",
-            gone.member.name
+            "without {} only {reachable} of {voters} masters would be reachable, which is no majority: the \
+             cluster could not accept writes",
+            removed.member.name
         )));
     }
     Ok(())
@@ -185,16 +195,16 @@ mod tests {
     }
 
     #[test]
-    fn a_member_has_a_name_and_an_id() {
+    fn member_is_found_by_name_or_id() {
         let status = status(&[("m1", true), ("m2", true)]);
         assert_eq!(find(&status, "m2").unwrap().member.id, 0xa1);
         assert_eq!(find(&status, "a1").unwrap().member.name, "m2");
-        let refused = find(&status, "m9").unwrap_err();
-        assert_eq!(refused.message(), "there is no master \"m9\"; the masters are m1, m2");
+        let error = find(&status, "m9").unwrap_err();
+        assert_eq!(error.message(), "there is no master \"m9\"; the masters are m1, m2");
     }
 
     #[test]
-    fn no_removal_costs_the_majority() {
+    fn removal_that_loses_quorum_is_rejected() {
         assert!(removable(&[("m1", true), ("m2", true), ("m3", true)], "m2"));
         assert!(removable(&[("m1", true), ("m2", true), ("m3", false)], "m3"));
         assert!(!removable(&[("m1", true), ("m2", true), ("m3", false)], "m2"));
@@ -203,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn leadership_goes_to_whoever_can_take_it() {
+    fn successor_must_be_reachable_voter() {
         let some = status(&[("m1", true), ("m2", true), ("m3", false)]);
         assert_eq!(successor(&some).unwrap().member.name, "m2");
         assert!(check_successor(find(&some, "m3").unwrap()).is_err());

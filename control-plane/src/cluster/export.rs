@@ -1,4 +1,4 @@
-//! The state as a stream of parts, with its length and checksum at the end.
+//! Streams the store's state in parts, followed by its length and checksum.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use tonic::Status;
 use xebec_proto::v1::{SnapshotEnd, SnapshotPart};
 use xebec_store::Store;
 
-/// Parts on their way; at this bound the state waits for its reader.
-const PARTS: usize = 4;
-/// A reader that takes no part for so long is gone.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The maximum number of buffered parts. Beyond that, the export waits for the client.
+const MAX_BUFFERED_PARTS: usize = 4;
+/// A client that reads nothing for this long is considered gone.
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 type PartSender = mpsc::Sender<Result<SnapshotPart, Status>>;
 
-/// Begins.
+/// Starts the export.
 pub(super) fn parts(store: &Store) -> ReceiverStream<Result<SnapshotPart, Status>> {
-    let (parts, reader) = mpsc::channel(PARTS);
+    let (parts, reader) = mpsc::channel(MAX_BUFFERED_PARTS);
     let (revision, chunks) = store.export_with_revision();
     tokio::spawn(async move {
         if send(chunks, revision, &parts).await.is_none() {
-            tracing::info!("whoever took an export of the state is gone");
+            tracing::info!("client stopped reading the state export");
         }
     });
     ReceiverStream::new(reader)
@@ -37,9 +37,9 @@ async fn send(mut chunks: mpsc::Receiver<std::io::Result<Bytes>>, revision: u64,
             sum.update(&data);
             SnapshotPart { data, end: None }
         });
-        let part = part.map_err(|error| Status::internal(format!("the state cannot be read: {error}")));
-        parts.send_timeout(part, PATIENCE).await.ok()?;
+        let part = part.map_err(|error| Status::internal(format!("failed to read the state: {error}")));
+        parts.send_timeout(part, SEND_TIMEOUT).await.ok()?;
     }
     let end = SnapshotEnd { bytes, sha256: sum.finalize().to_vec().into(), revision };
-    parts.send_timeout(Ok(SnapshotPart { data: Bytes::new(), end: Some(end) }), PATIENCE).await.ok()
+    parts.send_timeout(Ok(SnapshotPart { data: Bytes::new(), end: Some(end) }), SEND_TIMEOUT).await.ok()
 }

@@ -1,22 +1,24 @@
-//! The gRPC service about the cluster itself: members, status, tokens, certificates, snapshots, the encryption of Secrets.
+//! The gRPC service for administering the cluster: members, status, tokens, certificates, snapshots and Secret
+//! encryption.
 //!
-//! Any master answers. What only the leader can do or know is asked of the leader, as a master; a request that was forwarded
-//! once is not forwarded again, so that two masters with different beliefs cannot play ball with it.
+//! Any master serves it. Calls that need the leader are forwarded to it with the master's own identity. A request is
+//! forwarded at most once, so that two masters that disagree about the leader cannot create a loop.
 
 pub mod certificates;
 mod changes;
 pub(crate) mod deadlines;
 mod export;
+mod key_distribution;
 pub mod peers;
 pub mod quota;
 pub mod recovery;
 mod rotation;
 mod secrets;
 pub mod service;
-mod sharing;
 pub mod snapshots;
 mod status;
 pub mod usage;
 
+pub use xebec_apiserver::backend::store_status;
+
 pub(crate) use self::status::others;
-pub use crate::backend::store_status;

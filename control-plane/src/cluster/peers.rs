@@ -1,4 +1,4 @@
-//! Asking another master's API, as a master.
+//! Calls the API of other masters with this master's identity.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use xebec_proto::dial::{Endpoint, dial};
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::{ClusterStatusRequest, ClusterStatusResponse};
 
-/// Says that a master has forwarded this request.
+/// The metadata key that marks a request as forwarded by a master.
 const FORWARDED: &str = "xebec-forwarded";
-/// Who is there answers sooner.
-pub(super) const ASKING: Duration = Duration::from_secs(1);
+/// The timeout of a query to another master. A healthy master responds sooner.
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Dials other masters with this master's client certificate.
 #[derive(Clone)]
@@ -23,59 +23,57 @@ pub struct MasterClient {
 }
 
 impl MasterClient {
-    /// With this master's TLS.
     pub fn new(tls: Arc<ClientConfig>) -> Self {
         Self { tls }
     }
 
-    /// The Cluster service of the master whose API is at `host:port`.
+    /// Connects to the Cluster service of the master at `host:port`.
     pub async fn cluster(&self, address: &str, timeout: Duration) -> Result<ClusterClient<Channel>, Status> {
         self.channel(address, timeout).await.map(ClusterClient::new)
     }
 
-    /// A connection to the master whose API is at `host:port`.
+    /// Connects to the API of the master at `host:port`.
     pub(crate) async fn channel(&self, address: &str, timeout: Duration) -> Result<Channel, Status> {
-        let endpoint: Endpoint =
-            address.parse().map_err(|_| Status::internal("a member's API address cannot be read"))?;
+        let endpoint: Endpoint = address.parse().map_err(|_| Status::internal("invalid API address of a member"))?;
         let unreachable = |error| Status::unavailable(format!("the master at {address} cannot be reached: {error}"));
         dial(&endpoint, self.tls.clone(), timeout).await.map_err(unreachable)
     }
 
-    /// What the masters at these addresses say of their cluster, as far as they answer within a second.
-    pub async fn ask_all(&self, addresses: &[String]) -> Vec<ClusterStatusResponse> {
+    /// Queries the cluster status from the masters at these addresses. Omits those that do not respond within a second.
+    pub async fn query_statuses(&self, addresses: &[String]) -> Vec<ClusterStatusResponse> {
         let status = |mut cluster: ClusterClient<Channel>| async move {
-            cluster.status(forwarded(ClusterStatusRequest {}, ASKING)).await
+            cluster.status(forwarded(ClusterStatusRequest {}, QUERY_TIMEOUT)).await
         };
-        let answers = addresses.iter().map(|address| self.ask(address, status));
-        join_all(answers).await.into_iter().flatten().collect()
+        let queries = addresses.iter().map(|address| self.query(address, status));
+        join_all(queries).await.into_iter().flatten().collect()
     }
 
-    /// What one master answers to `call`, if it does so within a second.
-    pub(super) async fn ask<A, F>(&self, address: &str, call: impl FnOnce(ClusterClient<Channel>) -> F) -> Option<A>
+    /// Runs `call` against one master. Returns `None` if it fails or takes more than a second.
+    pub(super) async fn query<A, F>(&self, address: &str, call: impl FnOnce(ClusterClient<Channel>) -> F) -> Option<A>
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let answer = self.ask_within(address, ASKING, call).await;
-        answer.inspect_err(|error| tracing::debug!(address, %error, "another master does not answer")).ok()
+        let result = self.query_with_timeout(address, QUERY_TIMEOUT, call).await;
+        result.inspect_err(|error| tracing::debug!(address, %error, "query to another master failed")).ok()
     }
 
-    /// What one master answers to `call`, or why it does not.
-    pub(super) async fn ask_within<A, F>(
+    /// Runs `call` against one master with the given timeout.
+    pub(super) async fn query_with_timeout<A, F>(
         &self,
         address: &str,
-        patience: Duration,
+        timeout: Duration,
         call: impl FnOnce(ClusterClient<Channel>) -> F,
     ) -> Result<A, Status>
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let asking = async { call(self.cluster(address, patience).await?).await };
-        let late = |_| Status::deadline_exceeded("it does not answer in time");
-        Ok(tokio::time::timeout(patience, asking).await.map_err(late)??.into_inner())
+        let pending = async { call(self.cluster(address, timeout).await?).await };
+        let timed_out = |_| Status::deadline_exceeded("the request timed out");
+        Ok(tokio::time::timeout(timeout, pending).await.map_err(timed_out)??.into_inner())
     }
 }
 
-/// A request that the next master will not forward again, with a deadline.
+/// Builds a request with a timeout, marked so that the receiving master does not forward it again.
 pub fn forwarded<T>(message: T, timeout: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(timeout);
@@ -83,7 +81,7 @@ pub fn forwarded<T>(message: T, timeout: Duration) -> Request<T> {
     request
 }
 
-/// Whether another master has forwarded it.
+/// Whether the request was forwarded by another master.
 pub fn is_forwarded<T>(request: &Request<T>) -> bool {
     request.metadata().contains_key(FORWARDED)
 }

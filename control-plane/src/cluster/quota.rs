@@ -1,9 +1,9 @@
 //! The store quota: a bound on the size of the cluster's state, all of which every master holds in memory.
 //!
-//! Each master checks the API's writes against its own copy of the state, before it proposes them. At the quota, new objects and large
-//! growth are refused. Deletes and writes that add nothing always pass. Events and small updates pass within a bounded headroom, because
-//! cleaning up needs them: scaling a leaking operator down, the status of pods, releasing volumes. Membership, join tokens and
-//! certificates are not written through here.
+//! Each master checks the API's writes against its own copy of the state, before it proposes them. At the quota, new
+//! objects and large growth are refused. Deletes and writes that add nothing always pass. Events and small updates pass
+//! within a bounded headroom, because cleaning up needs them: scaling a leaking operator down, the status of pods,
+//! releasing volumes. Writes of membership, join tokens and certificates bypass the quota.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -12,42 +12,41 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::time::Instant;
-use xebec_api::Quantity;
-use xebec_api::kinds::CONFIG_MAP;
-use xebec_api::security_settings::{self, Protection};
+use xebec_apiserver::backend::Backend;
+use xebec_apiserver::cache::{Cache, keys};
+use xebec_kinds::kinds::CONFIG_MAP;
 use xebec_kv::{Op, State, Txn, TxnOutcome};
+use xebec_model::Quantity;
+use xebec_model::settings::security_settings::{self, Protection};
 use xebec_proto::v1::StoreUsage;
 use xebec_store::StoreError;
 
-use crate::backend::Backend;
-use crate::cache::{Cache, keys};
-
-/// The default on a machine with enough memory, as in etcd.
-const LARGEST_DEFAULT: u64 = 2 << 30;
-const SMALLEST_DEFAULT: u64 = 256 << 20;
-/// A stored byte takes up to 2.3 bytes of memory, so a full store leaves about 40 % of the machine's to everything else.
-const MEMORY_PER_BYTE: u64 = 4;
-/// A new cluster's own objects need a part of this.
-const SMALLEST_QUOTA: u64 = 1 << 20;
+/// Upper bound of the default quota, equal to etcd's default.
+const MAX_DEFAULT_QUOTA: u64 = 2 << 30;
+const MIN_DEFAULT_QUOTA: u64 = 256 << 20;
+/// A stored byte takes up to 2.3 bytes of memory, so a full store leaves about 40 % of the machine's memory for
+/// everything else.
+const MEMORY_PER_QUOTA_BYTE: u64 = 4;
+/// The objects of a new cluster already use part of this.
+const MIN_QUOTA: u64 = 1 << 20;
 const WARNING_PERCENT: u64 = 80;
-/// What a small update adds at most.
-const SMALL_UPDATE: u64 = 8 << 10;
-/// The headroom is a tenth of the quota, and at least this.
-const SMALLEST_HEADROOM: u64 = 8 << 20;
+/// Maximum number of bytes that an update may add and still count as small.
+const MAX_SMALL_UPDATE_BYTES: u64 = 8 << 10;
+/// The headroom above the quota is a tenth of the quota, but at least this many bytes.
+const MIN_HEADROOM: u64 = 8 << 20;
 
-/// The setting `--store-quota`.
+/// The value of `--store-quota`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QuotaSetting {
-    /// By the machine's memory. A cluster that was created without a quota only gets warnings, since it may be larger already.
+    /// Derived from the machine's memory size. A cluster that was created without a quota only gets warnings, since it
+    /// may already exceed it.
     #[default]
     Automatic,
-    /// So many bytes of live keys and values.
+    /// Maximum total size of live keys and values.
     Bytes(u64),
-    /// No limit.
     Off,
 }
 
-/// A text that is no [`QuotaSetting`].
 #[derive(Debug, thiserror::Error)]
 #[error("expected a size of at least 1Mi, or `off`")]
 pub struct QuotaSettingError;
@@ -60,21 +59,22 @@ impl FromStr for QuotaSetting {
             return Ok(Self::Off);
         }
         let bytes = Quantity::parse(text).ok().and_then(|size| u64::try_from(size.value()).ok());
-        bytes.filter(|bytes| *bytes >= SMALLEST_QUOTA).map(Self::Bytes).ok_or(QuotaSettingError)
+        bytes.filter(|bytes| *bytes >= MIN_QUOTA).map(Self::Bytes).ok_or(QuotaSettingError)
     }
 }
 
-/// The store behind its quota.
+/// A store backend that enforces the quota on writes.
 pub struct StoreQuota {
     store: Arc<dyn Backend>,
     cache: Arc<Cache>,
     setting: QuotaSetting,
     quota: Option<u64>,
-    /// The size at which the store was found full, or 0. The headroom begins there, also when the quota was set below the store's size.
+    /// The store's size when it was first found full, or 0. The headroom is counted from here, even if the quota was
+    /// set below the store's size.
     full_at: AtomicU64,
 }
 
-/// What a transaction adds to the state.
+/// How much a transaction grows the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Growth {
     None,
@@ -88,14 +88,17 @@ impl StoreQuota {
     /// Reads the machine's memory size if the setting needs it.
     pub fn new(store: Arc<dyn Backend>, cache: Arc<Cache>, setting: QuotaSetting) -> Self {
         let quota = match setting {
-            QuotaSetting::Automatic => Some(automatic(&std::fs::read_to_string("/proc/meminfo").unwrap_or_default())),
+            QuotaSetting::Automatic => {
+                Some(default_quota(&std::fs::read_to_string("/proc/meminfo").unwrap_or_default()))
+            }
             QuotaSetting::Bytes(bytes) => Some(bytes),
             QuotaSetting::Off => None,
         };
         Self { store, cache, setting, quota, full_at: AtomicU64::new(0) }
     }
 
-    /// How full the store is. The warning's text does not change with every write, so that repeated events are aggregated.
+    /// Returns the store's usage. The warning text does not change with every write, so that repeated events are
+    /// aggregated.
     pub fn usage(&self) -> StoreUsage {
         let (used_bytes, enforced) = (self.store.state().live_bytes(), self.is_enforced());
         let warning = self.quota.and_then(|quota| warning(used_bytes, quota, enforced)).unwrap_or_default();
@@ -118,7 +121,7 @@ impl StoreQuota {
             return Ok(());
         };
         let first = self.full_at.compare_exchange(0, used, Ordering::Relaxed, Ordering::Relaxed);
-        let ceiling = first.err().unwrap_or(used).saturating_add((quota / 10).max(SMALLEST_HEADROOM));
+        let ceiling = first.err().unwrap_or(used).saturating_add((quota / 10).max(MIN_HEADROOM));
         match growth(&state, txn) {
             Growth::None => Ok(()),
             Growth::Small if used < ceiling => Ok(()),
@@ -151,11 +154,11 @@ impl Backend for StoreQuota {
     }
 }
 
-/// The default quota on a machine with this `/proc/meminfo`.
-fn automatic(meminfo: &str) -> u64 {
+/// Computes the default quota from the contents of `/proc/meminfo`.
+fn default_quota(meminfo: &str) -> u64 {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
     let bytes = total.and_then(|kibibytes| kibibytes.parse::<u64>().ok()).map(|total| total.saturating_mul(1024));
-    bytes.map_or(LARGEST_DEFAULT, |bytes| (bytes / MEMORY_PER_BYTE).clamp(SMALLEST_DEFAULT, LARGEST_DEFAULT))
+    bytes.map_or(MAX_DEFAULT_QUOTA, |bytes| (bytes / MEMORY_PER_QUOTA_BYTE).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA))
 }
 
 fn growth(state: &State, txn: &Txn) -> Growth {
@@ -172,7 +175,7 @@ fn growth(state: &State, txn: &Txn) -> Growth {
     }
     match added.saturating_sub(replaced) {
         0 => Growth::None,
-        bytes if bytes <= SMALL_UPDATE || has_event => Growth::Small,
+        bytes if bytes <= MAX_SMALL_UPDATE_BYTES || has_event => Growth::Small,
         _ => Growth::Large,
     }
 }
@@ -197,9 +200,9 @@ fn warning(used: u64, quota: u64, is_enforced: bool) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use xebec_apiserver::testing::{Fixture, target};
 
     use super::*;
-    use crate::registry::testing::{Fixture, target};
 
     fn put(key: &str, bytes: usize) -> Txn {
         let op = Op::Put { key: key.to_owned().into(), value: vec![b' '; bytes].into(), lease: 0 };
@@ -214,16 +217,20 @@ mod tests {
     }
 
     #[test]
-    fn the_setting_is_a_size_or_off_and_the_default_goes_by_memory() {
+    fn quota_parses_size_or_off_and_default_scales_with_memory() {
         let read = |text: &str| text.parse::<QuotaSetting>().ok();
         assert_eq!([read("4Gi"), read("off")], [Some(QuotaSetting::Bytes(4 << 30)), Some(QuotaSetting::Off)]);
         assert_eq!(["", "0", "2", "-1Gi", "much"].map(read), [None; 5]);
-        let of = |mebibytes: u64| automatic(&format!("MemTotal:   {} kB\nMemFree: 1 kB\n", mebibytes << 10)) >> 20;
-        assert_eq!([of(512), of(4096), of(65_536), automatic("") >> 20], [256, 1024, 2048, 2048]);
+        let quota_mib =
+            |mebibytes: u64| default_quota(&format!("MemTotal:   {} kB\nMemFree: 1 kB\n", mebibytes << 10)) >> 20;
+        assert_eq!(
+            [quota_mib(512), quota_mib(4096), quota_mib(65_536), default_quota("") >> 20],
+            [256, 1024, 2048, 2048]
+        );
     }
 
     #[tokio::test]
-    async fn a_full_store_takes_small_updates_only_within_its_headroom() {
+    async fn full_store_accepts_small_updates_only_within_headroom() {
         let fixture = Fixture::new().await;
         let quota = StoreQuota::new(fixture.store.clone(), fixture.cache.clone(), QuotaSetting::Bytes(1 << 20));
         let object = "/registry/example.org/things/a";
@@ -234,14 +241,14 @@ mod tests {
         assert!(write(&quota, "/registry/core/events/default/a", 8 << 20).await);
         assert!(!write(&quota, "/registry/core/events/default/b", 1).await, "the headroom is used up");
         assert!(!write(&quota, object, (16 << 20) + 200).await);
-        assert!(write(&quota, object, 16 << 20).await, "it shrinks");
+        assert!(write(&quota, object, 16 << 20).await, "shrinking an object is allowed");
     }
 
     #[tokio::test]
     async fn the_default_quota_only_warns_in_a_cluster_that_has_not_enabled_it() {
         let fixture = Fixture::new().await;
-        let automatic = StoreQuota::new(fixture.store.clone(), fixture.cache.clone(), QuotaSetting::Automatic);
-        let quota = StoreQuota { quota: Some(1), ..automatic };
+        let default_quota = StoreQuota::new(fixture.store.clone(), fixture.cache.clone(), QuotaSetting::Automatic);
+        let quota = StoreQuota { quota: Some(1), ..default_quota };
         assert!(write(&quota, "/registry/example.org/things/a", 1).await);
         assert!(quota.usage().warning.contains("store-quota=enforce"), "{:?}", quota.usage());
         fixture.create(&target("namespaces", None, security_settings::NAMESPACE), json!({})).await.unwrap();

@@ -1,31 +1,37 @@
-//! A lost majority: on an operator's word, this master becomes a cluster of its own.
+//! Recovery from quorum loss: at an operator's request, this master becomes a new single-member cluster.
 //!
-//! Never while the masters that answer could elect a leader. They would go on as the old cluster beside the new one, and each would
-//! acknowledge writes that the other does not have.
+//! Recovery is rejected while the reachable masters could still elect a leader. They would continue as the old cluster
+//! next to the new one (split brain), and each side would acknowledge writes that the other does not have.
 
 use tonic::Status;
 use xebec_proto::v1::{ClusterStatusResponse, RecoverResponse};
 
 use super::service::ClusterService;
 use super::status::others;
+pub use crate::compat::deprecated_cluster_recovery_aliases::*;
 
 impl ClusterService {
-    /// Has this process stop, make its state a cluster of one, and start again.
-    pub(super) async fn become_the_cluster(&self) -> Result<RecoverResponse, Status> {
+    /// Signals this process to stop, convert its state to a single-member cluster, and restart.
+    pub(super) async fn recover_as_single_member(&self) -> Result<RecoverResponse, Status> {
         let status = self.store.status();
         if status.leadership.is_leader {
-            return Err(Status::failed_precondition("nothing is lost: this master leads a majority of the masters"));
+            return Err(Status::failed_precondition(
+                "the cluster has not lost quorum: this master is the leader of a majority of the masters",
+            ));
         }
-        // One that is still joining has only a part of the state; it would go on joining, and become a cluster later.
-        if !status.votes() {
-            return Err(Status::failed_precondition("this master has no vote yet: recover from one that has"));
+        // A master that is still joining has only part of the state. It would resume joining, and form a new cluster
+        // only later.
+        if !status.is_voter() {
+            return Err(Status::failed_precondition(
+                "this master is not a voting member yet: run the recovery on a voting master",
+            ));
         }
         let addresses: Vec<String> = others(&status).map(|other| other.api_address.clone()).collect();
-        let answers = self.masters.ask_all(&addresses).await;
-        if let Some(masters) = majority_with_us(&answers, &status.cluster_id) {
+        let responses = self.masters.query_statuses(&addresses).await;
+        if let Some(masters) = quorum_with_self(&responses, &status.cluster_id) {
             return Err(Status::failed_precondition(format!(
-                "the cluster is not lost: with this master, {} are a majority of its masters, and elect a leader by themselves; \
-                 if they are not to go on, stop them first",
+                "the cluster is not lost: this master and {} form a majority and can elect a leader; to \
+                 recover without them, stop them first",
                 masters.join(" and ")
             )));
         }
@@ -34,25 +40,26 @@ impl ClusterService {
     }
 }
 
-/// The names of those that answer for this cluster, if they and one more are a majority of those that vote.
-pub fn majority_with_us(answers: &[ClusterStatusResponse], cluster_id: &str) -> Option<Vec<String>> {
-    majority(answers, cluster_id, 1)
+/// Returns the names of the responding masters of this cluster, if together with this master they form a majority of
+/// the voters.
+pub fn quorum_with_self(responses: &[ClusterStatusResponse], cluster_id: &str) -> Option<Vec<String>> {
+    majority(responses, cluster_id, 1)
 }
 
-/// The same if they are a majority by themselves.
-pub(crate) fn majority_without_us(answers: &[ClusterStatusResponse], cluster_id: &str) -> Option<Vec<String>> {
-    majority(answers, cluster_id, 0)
+/// Like [`quorum_with_self`], but without counting this master's vote.
+pub(crate) fn quorum_without_self(responses: &[ClusterStatusResponse], cluster_id: &str) -> Option<Vec<String>> {
+    majority(responses, cluster_id, 0)
 }
 
-fn majority(answers: &[ClusterStatusResponse], cluster_id: &str, own_votes: usize) -> Option<Vec<String>> {
-    let ours: Vec<_> = answers.iter().filter(|answer| answer.cluster_id == cluster_id).collect();
-    let voters = ours.iter().map(|answer| voters(answer)).max()?;
-    let is_majority = (ours.len() + own_votes) * 2 > voters;
-    is_majority.then(|| ours.iter().map(|answer| answer.answered_by.clone()).collect())
+fn majority(responses: &[ClusterStatusResponse], cluster_id: &str, own_votes: usize) -> Option<Vec<String>> {
+    let same_cluster: Vec<_> = responses.iter().filter(|answer| answer.cluster_id == cluster_id).collect();
+    let voters = same_cluster.iter().map(|answer| voters(answer)).max()?;
+    let is_majority = (same_cluster.len() + own_votes) * 2 > voters;
+    is_majority.then(|| same_cluster.iter().map(|answer| answer.answered_by.clone()).collect())
 }
 
 fn voters(answer: &ClusterStatusResponse) -> usize {
-    answer.members.iter().filter(|one| one.member.as_ref().is_some_and(|member| member.voter)).count()
+    answer.members.iter().filter(|status| status.member.as_ref().is_some_and(|member| member.voter)).count()
 }
 
 #[cfg(test)]
@@ -73,13 +80,13 @@ mod tests {
     }
 
     #[test]
-    fn those_who_answer_and_this_master_may_be_a_majority() {
-        assert_eq!(majority_with_us(&[], "c"), None, "nobody answers");
-        assert_eq!(majority_with_us(&[answer("c", "m2", 3)], "c"), Some(vec!["m2".to_owned()]), "two of three");
-        assert_eq!(majority_with_us(&[answer("c", "m2", 5)], "c"), None, "two of five");
-        assert_eq!(majority_with_us(&[answer("c", "m2", 4)], "c"), None, "half");
-        assert_eq!(majority_with_us(&[answer("other", "m2", 3)], "c"), None, "another cluster");
-        assert_eq!(majority_without_us(&[answer("c", "m2", 3)], "c"), None, "one of three");
-        assert!(majority_without_us(&[answer("c", "m2", 3), answer("c", "m3", 3)], "c").is_some(), "two of three");
+    fn quorum_counts_responding_masters_of_the_same_cluster() {
+        assert_eq!(quorum_with_self(&[], "c"), None, "no master responds");
+        assert_eq!(quorum_with_self(&[answer("c", "m2", 3)], "c"), Some(vec!["m2".to_owned()]), "two of three");
+        assert_eq!(quorum_with_self(&[answer("c", "m2", 5)], "c"), None, "two of five");
+        assert_eq!(quorum_with_self(&[answer("c", "m2", 4)], "c"), None, "half");
+        assert_eq!(quorum_with_self(&[answer("other", "m2", 3)], "c"), None, "another cluster");
+        assert_eq!(quorum_without_self(&[answer("c", "m2", 3)], "c"), None, "one of three");
+        assert!(quorum_without_self(&[answer("c", "m2", 3), answer("c", "m3", 3)], "c").is_some(), "two of three");
     }
 }

@@ -1,4 +1,4 @@
-//! Cluster: status, membership, tokens, certificates, snapshots, usage.
+//! The Cluster gRPC service: status, membership, tokens, certificates, snapshots and resource usage.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -9,6 +9,10 @@ use tokio::sync::{Mutex, Notify};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use xebec_apiserver::authn::Impersonator;
+use xebec_apiserver::authz::Authorizer;
+use xebec_apiserver::authz::cluster::{Access, METRICS_GROUP, require};
+use xebec_apiserver::request::User;
 use xebec_proto::join::MASTERS_GROUP;
 use xebec_proto::v1::cluster_server::Cluster;
 use xebec_proto::v1::{
@@ -24,60 +28,50 @@ use xebec_proto::v1::{
 };
 use xebec_store::{HashReport, Store, StoreError, StoreStatus};
 
-use super::certificates::{Certificates, ending};
+use super::certificates::{Certificates, expiring};
 use super::deadlines::{FORWARDED_JOIN_TIMEOUT, JOIN_TIMEOUT};
 use super::peers::{MasterClient, forwarded, is_forwarded};
-use super::snapshots::{Keeper, NameError, SnapshotName, Task};
-use super::status::{complete, others, warn_of};
+use super::snapshots::{NameError, SnapshotManager, SnapshotName, SnapshotTask};
+use super::status::{add_expiring_certificates, merge_peer_status, others};
 use super::usage::{self, UsageSource};
 use super::{export, store_status};
-use crate::authn::Impersonator;
-use crate::authz::Authorizer;
-use crate::authz::cluster::{Access, METRICS_GROUP, require};
 use crate::bootstrap::names::Names;
 use crate::bootstrap::record::{DEFAULT_TTL, MAX_TTL, TokenRole};
 use crate::bootstrap::tokens::{Tokens, TokensError};
 use crate::pki::Pki;
-use crate::pki::rotation::Rotation;
-use crate::request::User;
+use crate::pki::rotation::CaRotation;
 
-const DEADLINE: Duration = Duration::from_secs(5);
-/// To reach the leader; who is there answers sooner.
-pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
-const MAX_DESCRIPTION: usize = 256;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for connecting to the leader. A running leader responds sooner.
+pub(super) const LEADER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_DESCRIPTION_BYTES: usize = 256;
 const TOKEN_ROLES: [TokenRole; 2] = [TokenRole::Server, TokenRole::Agent];
 
-/// The Cluster service of one master.
 pub struct ClusterService {
-    /// The replicated store.
     pub store: Store,
-    /// Join tokens.
     pub tokens: Tokens,
-    /// Whose the names are.
+    /// Tracks who owns each name.
     pub names: Names,
-    /// Decides who may.
     pub authorizer: Arc<dyn Authorizer>,
-    /// For what only the leader can do.
+    /// Client for other masters, used to forward requests that only the leader can handle.
     pub masters: MasterClient,
-    /// This master's name.
     pub name: String,
-    /// The clusters that this one was made from.
+    /// Ids of the clusters that this cluster was created from.
     pub supersedes: Vec<String>,
-    /// Until when certificates are good, and new ones.
+    /// Lists certificate expiry and renews certificates.
     pub certificates: Arc<Certificates>,
-    /// Usage of nodes and pods.
+    /// Resource usage of nodes and pods.
     pub usage: Arc<UsageSource>,
-    /// Told when this master is to become a cluster of its own.
+    /// Notified when this master must recover as a single-member cluster.
     pub recovery: Arc<Notify>,
-    /// Takes and keeps snapshots.
-    pub snapshots: Arc<Keeper>,
-    /// How full the store is.
+    /// Takes and retains snapshots.
+    pub snapshots: Arc<SnapshotManager>,
     pub quota: Arc<super::quota::StoreQuota>,
-    /// What is wrong with manifests.
+    /// Returns the current manifest errors.
     pub manifests: Arc<dyn Fn() -> Vec<ManifestFault> + Send + Sync>,
-    /// The keys of Secrets, and the authorities.
+    /// The Secrets encryption keys and the CAs.
     pub pki: Arc<Pki>,
-    /// Held while new authorities are given to all masters, so that all get the same.
+    /// Held while new CAs are distributed, so that all masters receive the same ones.
     pub beginning: Mutex<()>,
 }
 
@@ -100,34 +94,35 @@ impl ClusterService {
             ending_certificates: 0,
             first_to_end: None,
             snapshots: vec![self.snapshots.status()],
-            heard_nodes: vec![self.certificates.nodes.heard_nodes()],
-            manifest_faults: self.manifest_faults(status),
-            authority_stage: Rotation::stage_of(&self.store.state()).into(),
+            heard_nodes: vec![self.certificates.nodes.live_node_counts()],
+            manifest_faults: self.manifest_errors(status),
+            authority_stage: CaRotation::stage_of(&self.store.state()).into(),
         }
     }
 
-    /// A master that is gone has no folder.
-    fn manifest_faults(&self, status: &StoreStatus) -> Vec<ManifestFault> {
-        let mut faults = (self.manifests)();
-        faults.retain(|fault| status.members.iter().any(|member| member.member.name == fault.master));
-        faults
+    /// Omits errors from masters that are no longer members, since their manifest directories no longer exist.
+    fn manifest_errors(&self, status: &StoreStatus) -> Vec<ManifestFault> {
+        let mut errors = (self.manifests)();
+        errors.retain(|error| status.members.iter().any(|member| member.member.name == error.master));
+        errors
     }
 
     async fn add_at_leader(&self, member: AddMemberRequest) -> Result<AddMemberResponse, Status> {
         let address =
-            leader_address(&self.store.status()).ok_or_else(|| Status::unavailable("there is no leader now"))?;
-        let mut leader = self.masters.cluster(&address, LEADER_TIMEOUT).await?;
+            leader_address(&self.store.status()).ok_or_else(|| Status::unavailable("there is currently no leader"))?;
+        let mut leader = self.masters.cluster(&address, LEADER_CONNECT_TIMEOUT).await?;
         Ok(leader.add_member(forwarded(member, FORWARDED_JOIN_TIMEOUT)).await?.into_inner())
     }
 
-    /// The roles whose join tokens the caller may use a verb on: all if `access` is allowed, else those that a rule names.
+    /// Returns the roles whose join tokens the caller may access with the verb: all roles if `access` is allowed,
+    /// otherwise those that an RBAC rule names.
     fn token_roles<T>(&self, request: &Request<T>, access: Access<'_>) -> Result<Vec<TokenRole>, Status> {
-        let Err(refusal) = require(&*self.authorizer, request, access) else { return Ok(TOKEN_ROLES.to_vec()) };
+        let Err(denied) = require(&*self.authorizer, request, access) else { return Ok(TOKEN_ROLES.to_vec()) };
         let is_named = |role: &TokenRole| {
-            require(&*self.authorizer, request, token_access(access.verb, Some(role.word()))).is_ok()
+            require(&*self.authorizer, request, token_access(access.verb, Some(role.as_str()))).is_ok()
         };
         let roles: Vec<TokenRole> = TOKEN_ROLES.into_iter().filter(is_named).collect();
-        if roles.is_empty() { Err(refusal) } else { Ok(roles) }
+        if roles.is_empty() { Err(denied) } else { Ok(roles) }
     }
 
     fn members(&self) -> AddMemberResponse {
@@ -141,30 +136,30 @@ impl Cluster for ClusterService {
     async fn status(&self, request: Request<ClusterStatusRequest>) -> Result<Response<ClusterStatusResponse>, Status> {
         require(&*self.authorizer, &request, Access::cluster("get", "status"))?;
         let status = self.store.status();
-        let mut answer = self.own_status(&status);
+        let mut response = self.own_status(&status);
         if !is_forwarded(&request) {
             let others: Vec<String> = others(&status).map(|other| other.api_address.clone()).collect();
-            let (others, certificates) = tokio::join!(self.masters.ask_all(&others), self.certificates.all());
-            complete(&mut answer, others);
-            warn_of(&mut answer, ending(certificates.certificates, Timestamp::now().as_second()));
+            let (others, certificates) = tokio::join!(self.masters.query_statuses(&others), self.certificates.all());
+            merge_peer_status(&mut response, others);
+            add_expiring_certificates(&mut response, expiring(certificates.certificates, Timestamp::now().as_second()));
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn add_member(&self, request: Request<AddMemberRequest>) -> Result<Response<AddMemberResponse>, Status> {
         require(&*self.authorizer, &request, Access::cluster("create", "members"))?;
         let may_forward = !is_forwarded(&request);
-        let asked = request.into_inner();
+        let params = request.into_inner();
         let same_name =
-            |other: &xebec_store::MemberStatus| other.member.name == asked.name && other.member.id != asked.id;
+            |other: &xebec_store::MemberStatus| other.member.name == params.name && other.member.id != params.id;
         if self.store.status().members.iter().any(same_name) {
-            return Err(Status::already_exists(name_taken(&asked.name)));
+            return Err(Status::already_exists(name_conflict_message(&params.name)));
         }
-        self.check_reader(&asked)?;
-        self.check_follower(&asked)?;
-        match self.store.add_member(store_member(&asked)?, Instant::now() + JOIN_TIMEOUT).await {
+        self.check_encryption_support(&params)?;
+        self.check_ca_rotation_support(&params)?;
+        match self.store.add_member(store_member(&params)?, Instant::now() + JOIN_TIMEOUT).await {
             Ok(()) => Ok(Response::new(self.members())),
-            Err(StoreError::NotLeader { .. }) if may_forward => self.add_at_leader(asked).await.map(Response::new),
+            Err(StoreError::NotLeader { .. }) if may_forward => self.add_at_leader(params).await.map(Response::new),
             Err(error) => Err(store_status(error)),
         }
     }
@@ -176,9 +171,9 @@ impl Cluster for ClusterService {
         let access = Access { name: Some(&request.get_ref().member), ..Access::cluster("delete", "members") };
         let user = require(&*self.authorizer, &request, access)?;
         let may_forward = !is_forwarded(&request);
-        let answer = self.remove(&request.get_ref().member, may_forward).await?;
-        tracing::warn!(member = request.get_ref().member, user = user.name, "a member was removed");
-        Ok(Response::new(answer))
+        let response = self.remove(&request.get_ref().member, may_forward).await?;
+        tracing::warn!(member = request.get_ref().member, user = user.name, "removed cluster member");
+        Ok(Response::new(response))
     }
 
     async fn transfer_leader(
@@ -194,8 +189,8 @@ impl Cluster for ClusterService {
 
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Self::SnapshotStream>, Status> {
         let user = require(&*self.authorizer, &request, Access::cluster("create", "snapshots"))?;
-        self.store.read_barrier(Instant::now() + DEADLINE).await.map_err(store_status)?;
-        tracing::info!(user = user.name, "the state is exported");
+        self.store.read_barrier(Instant::now() + REQUEST_TIMEOUT).await.map_err(store_status)?;
+        tracing::info!(user = user.name, "exporting cluster state");
         Ok(Response::new(export::parts(&self.store)))
     }
 
@@ -206,8 +201,8 @@ impl Cluster for ClusterService {
         request: Request<SaveSnapshotRequest>,
     ) -> Result<Response<Self::SaveSnapshotStream>, Status> {
         let user = require(&*self.authorizer, &request, Access::cluster("create", "snapshots"))?;
-        tracing::info!(user = user.name, "a snapshot is taken");
-        Ok(Response::new(self.save_kept()))
+        tracing::info!(user = user.name, "taking a snapshot");
+        Ok(Response::new(self.save_and_upload()))
     }
 
     async fn list_snapshots(
@@ -215,7 +210,7 @@ impl Cluster for ClusterService {
         request: Request<ListSnapshotsRequest>,
     ) -> Result<Response<StoredSnapshots>, Status> {
         require(&*self.authorizer, &request, Access::cluster("list", "snapshots"))?;
-        Ok(Response::new(self.everywhere(&Task::List, !is_forwarded(&request)).await))
+        Ok(Response::new(self.run_on_all_locations(&SnapshotTask::List, !is_forwarded(&request)).await))
     }
 
     async fn delete_snapshot(
@@ -227,9 +222,9 @@ impl Cluster for ClusterService {
         let name: SnapshotName =
             name.parse().map_err(|error: NameError| Status::invalid_argument(error.to_string()))?;
         let may_forward = !is_forwarded(&request);
-        let deleted = self.everywhere(&Task::Delete(name.clone()), may_forward).await;
+        let deleted = self.run_on_all_locations(&SnapshotTask::Delete(name.clone()), may_forward).await;
         if may_forward && deleted.snapshots.is_empty() && deleted.failures.is_empty() {
-            return Err(Status::not_found(format!("there is no snapshot {name}")));
+            return Err(Status::not_found(format!("snapshot {name} not found")));
         }
         Ok(Response::new(deleted))
     }
@@ -240,23 +235,27 @@ impl Cluster for ClusterService {
     ) -> Result<Response<StoredSnapshots>, Status> {
         require(&*self.authorizer, &request, Access::cluster("delete", "snapshots"))?;
         let count = NonZeroUsize::new(request.get_ref().retention as usize);
-        Ok(Response::new(self.everywhere(&Task::Prune(count), !is_forwarded(&request)).await))
+        Ok(Response::new(self.run_on_all_locations(&SnapshotTask::Prune(count), !is_forwarded(&request)).await))
     }
 
     async fn hash_check(&self, request: Request<HashCheckRequest>) -> Result<Response<HashCheckResponse>, Status> {
         require(&*self.authorizer, &request, Access::cluster("create", "hashchecks"))?;
-        let report = self.store.hash_check(Instant::now() + DEADLINE).await.map_err(store_status)?;
+        let report = self.store.hash_check(Instant::now() + REQUEST_TIMEOUT).await.map_err(store_status)?;
         for member in report.differing() {
-            tracing::error!(member = member.name, revision = report.revision, "a master holds another state than most");
+            tracing::error!(
+                member = member.name,
+                revision = report.revision,
+                "a master's state hash differs from the majority"
+            );
         }
         Ok(Response::new(wire_report(report)))
     }
 
     async fn recover(&self, request: Request<RecoverRequest>) -> Result<Response<RecoverResponse>, Status> {
         let user = require(&*self.authorizer, &request, Access::cluster("create", "recoveries"))?;
-        let answer = self.become_the_cluster().await?;
-        tracing::warn!(user = user.name, "this master becomes a cluster of its own");
-        Ok(Response::new(answer))
+        let response = self.recover_as_single_member().await?;
+        tracing::warn!(user = user.name, "recovering this master as a single-member cluster");
+        Ok(Response::new(response))
     }
 
     async fn create_token(
@@ -264,21 +263,23 @@ impl Cluster for ClusterService {
         request: Request<CreateTokenRequest>,
     ) -> Result<Response<CreateTokenResponse>, Status> {
         let role = TokenRole::from_wire(request.get_ref().role());
-        require(&*self.authorizer, &request, token_access("create", role.map(TokenRole::word)))?;
+        require(&*self.authorizer, &request, token_access("create", role.map(TokenRole::as_str)))?;
         let role = role.ok_or_else(|| Status::invalid_argument("role must be server or agent"))?;
-        let asked = request.into_inner();
-        if asked.description.len() > MAX_DESCRIPTION {
-            return Err(Status::invalid_argument(format!("a description has at most {MAX_DESCRIPTION} bytes")));
+        let params = request.into_inner();
+        if params.description.len() > MAX_DESCRIPTION_BYTES {
+            return Err(Status::invalid_argument(format!(
+                "the description must be at most {MAX_DESCRIPTION_BYTES} bytes"
+            )));
         }
-        let life = token_life(asked.ttl_seconds)?;
-        let created = self.tokens.create(role, &asked.description, life, Instant::now() + DEADLINE).await;
+        let ttl = token_ttl(params.ttl_seconds)?;
+        let created = self.tokens.create(role, &params.description, ttl, Instant::now() + REQUEST_TIMEOUT).await;
         Ok(Response::new(CreateTokenResponse { token: created.map_err(tokens_status)?.reveal() }))
     }
 
     async fn list_tokens(&self, request: Request<ListTokensRequest>) -> Result<Response<ListTokensResponse>, Status> {
         let roles = self.token_roles(&request, token_access("list", None))?;
         let now = Timestamp::now();
-        let mut found = self.tokens.list(Instant::now() + DEADLINE).await.map_err(tokens_status)?;
+        let mut found = self.tokens.list(Instant::now() + REQUEST_TIMEOUT).await.map_err(tokens_status)?;
         found.retain(|token| roles.contains(&token.role));
         Ok(Response::new(ListTokensResponse { tokens: found.iter().map(|token| token.to_wire(now)).collect() }))
     }
@@ -287,18 +288,18 @@ impl Cluster for ClusterService {
         &self,
         request: Request<DeleteTokenRequest>,
     ) -> Result<Response<DeleteTokenResponse>, Status> {
-        let (id, deadline) = (&request.get_ref().id, Instant::now() + DEADLINE);
+        let (id, deadline) = (&request.get_ref().id, Instant::now() + REQUEST_TIMEOUT);
         let roles = self.token_roles(&request, token_access("delete", Some(id)))?;
         if roles != TOKEN_ROLES {
-            let all = self.tokens.list(deadline).await.map_err(tokens_status)?;
-            if let Some(token) = all.iter().find(|token| token.id == *id) {
-                require(&*self.authorizer, &request, token_access("delete", Some(token.role.word())))?;
+            let stored_tokens = self.tokens.list(deadline).await.map_err(tokens_status)?;
+            if let Some(token) = stored_tokens.iter().find(|token| token.id == *id) {
+                require(&*self.authorizer, &request, token_access("delete", Some(token.role.as_str())))?;
             }
         }
         if self.tokens.delete(id, deadline).await.map_err(tokens_status)? {
             Ok(Response::new(DeleteTokenResponse {}))
         } else {
-            Err(Status::not_found(format!("there is no token {id}")))
+            Err(Status::not_found(format!("token {id} not found")))
         }
     }
 
@@ -322,7 +323,7 @@ impl Cluster for ClusterService {
         let access = Access { name: Some(name), ..Access::cluster("update", "certificates") };
         let user = require(&*self.authorizer, &request, access)?;
         let renewed = self.certificates.renew(name, !is_forwarded(&request)).await?;
-        tracing::info!(certificate = name, user = user.name, "a certificate was renewed");
+        tracing::info!(certificate = name, user = user.name, "renewed certificate");
         Ok(Response::new(RenewCertificateResponse { certificate: Some(renewed) }))
     }
 
@@ -331,12 +332,12 @@ impl Cluster for ClusterService {
         request: Request<SecretsEncryptionRequest>,
     ) -> Result<Response<SecretsEncryptionResponse>, Status> {
         let change = SecretsChange::try_from(request.get_ref().change)
-            .map_err(|_| Status::invalid_argument("this master does not know such a change"))?;
+            .map_err(|_| Status::invalid_argument("this master does not support the requested change"))?;
         let verb = if change == SecretsChange::Unspecified { "get" } else { "update" };
         let user = require(&*self.authorizer, &request, Access::cluster(verb, "secretsencryption"))?;
         if change != SecretsChange::Unspecified {
-            self.change_secrets(change, !is_forwarded(&request)).await?;
-            tracing::warn!(user = user.name, ?change, "how Secrets are stored was changed");
+            self.change_secrets_encryption(change, !is_forwarded(&request)).await?;
+            tracing::warn!(user = user.name, ?change, "changed Secrets encryption");
         }
         self.secrets_status().await.map(Response::new)
     }
@@ -346,7 +347,7 @@ impl Cluster for ClusterService {
         request: Request<ShareSecretsKeysRequest>,
     ) -> Result<Response<ShareSecretsKeysResponse>, Status> {
         require_master(&request)?;
-        self.share_keys(&request.get_ref().key).map(Response::new)
+        self.exchange_secrets_keys(&request.get_ref().key).map(Response::new)
     }
 
     async fn rotate_authorities(
@@ -354,12 +355,12 @@ impl Cluster for ClusterService {
         request: Request<RotateAuthoritiesRequest>,
     ) -> Result<Response<RotateAuthoritiesResponse>, Status> {
         let change = RotationChange::try_from(request.get_ref().change)
-            .map_err(|_| Status::invalid_argument("this master does not know such a change"))?;
+            .map_err(|_| Status::invalid_argument("this master does not support the requested change"))?;
         let verb = if change == RotationChange::Unspecified { "get" } else { "update" };
         let user = require(&*self.authorizer, &request, Access::cluster(verb, "authorities"))?;
         let may_forward = !is_forwarded(&request);
         if may_forward && matches!(change, RotationChange::Begin | RotationChange::Finish) {
-            tracing::warn!(user = user.name, ?change, "somebody wants the authorities to be replaced");
+            tracing::warn!(user = user.name, ?change, "CA rotation requested");
         }
         self.rotate(request.get_ref(), change, may_forward).await.map(Response::new)
     }
@@ -369,7 +370,7 @@ impl Cluster for ClusterService {
         request: Request<ShareAuthoritiesRequest>,
     ) -> Result<Response<ShareAuthoritiesResponse>, Status> {
         require_master(&request)?;
-        self.share_authority_keys(request.get_ref().given.as_ref()).map(Response::new)
+        self.exchange_ca_keys(request.get_ref().given.as_ref()).map(Response::new)
     }
 
     async fn usage(&self, request: Request<UsageRequest>) -> Result<Response<UsageResponse>, Status> {
@@ -377,27 +378,28 @@ impl Cluster for ClusterService {
         let pods = Access { verb: "list", group: METRICS_GROUP, resource: "pods", namespace, name: None };
         require(&*self.authorizer, &request, pods)?;
         let nodes = Access { resource: "nodes", namespace: None, ..pods };
-        let mut answer = usage::answer((self.usage)(), namespace);
+        let mut response = usage::usage_response((self.usage)(), namespace);
         if require(&*self.authorizer, &request, nodes).is_err() {
-            answer.nodes.clear();
+            response.nodes.clear();
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 }
 
-/// Refuses whoever is no master. No role can grant this, not even that of acting as one.
+/// Rejects any caller that is not a master. No role can grant this, not even permission to impersonate a master.
 fn require_master<T>(request: &Request<T>) -> Result<(), Status> {
-    let (user, poses) = (request.extensions().get::<Arc<User>>(), request.extensions().get::<Impersonator>().is_some());
-    if user.is_some_and(|user| user.in_group(MASTERS_GROUP)) && !poses {
+    let (user, is_impersonating) =
+        (request.extensions().get::<Arc<User>>(), request.extensions().get::<Impersonator>().is_some());
+    if user.is_some_and(|user| user.in_group(MASTERS_GROUP)) && !is_impersonating {
         return Ok(());
     }
-    Err(Status::permission_denied("masters share keys with masters only"))
+    Err(Status::permission_denied("only masters may exchange keys"))
 }
 
-/// Another master has the name, or an earlier life of this one.
-fn name_taken(name: &str) -> String {
+/// The name belongs to another master, or to an earlier installation of the joining master.
+fn name_conflict_message(name: &str) -> String {
     format!(
-        "the cluster has a master named {name} already; if that one has lost its disk, remove it first: \
+        "the cluster already has a master named {name}; if that master has lost its disk, remove it first: \
          `xebec cluster remove-member {name}`"
     )
 }
@@ -408,7 +410,8 @@ pub(super) fn leader_address(status: &StoreStatus) -> Option<String> {
 }
 
 fn wire_report(report: HashReport) -> HashCheckResponse {
-    let member = |one: xebec_store::MemberHash| MemberHash { id: one.member.id, name: one.member.name, hash: one.hash };
+    let member =
+        |entry: xebec_store::MemberHash| MemberHash { id: entry.member.id, name: entry.member.name, hash: entry.hash };
     let HashReport { revision, hash, members } = report;
     HashCheckResponse { revision, hash, members: members.into_iter().map(member).collect() }
 }
@@ -430,26 +433,30 @@ fn member_status(member: &xebec_store::MemberStatus, status: &StoreStatus) -> Me
     }
 }
 
-fn store_member(asked: &AddMemberRequest) -> Result<xebec_store::Member, Status> {
+fn store_member(params: &AddMemberRequest) -> Result<xebec_store::Member, Status> {
     let is_address = |text: &str| text.parse::<xebec_proto::endpoint::Endpoint>().is_ok();
-    if asked.id == 0 || asked.name.is_empty() || !is_address(&asked.peer_address) || !is_address(&asked.api_address) {
-        return Err(Status::invalid_argument("a member needs an id, a name, and host:port of its peer port and API"));
+    if params.id == 0 || params.name.is_empty() || !is_address(&params.peer_address) || !is_address(&params.api_address)
+    {
+        return Err(Status::invalid_argument(
+            "a member needs an id, a name, and peer and API addresses in host:port form",
+        ));
     }
-    let AddMemberRequest { id, name, peer_address, api_address, .. } = asked.clone();
+    let AddMemberRequest { id, name, peer_address, api_address, .. } = params.clone();
     Ok(xebec_store::Member { id, name, peer_address, api_address })
 }
 
-/// A token's role counts as its name, so that `resourceNames: [agent]` grants nothing on server tokens, which yield every key.
+/// A token's role is used as its resource name, so that `resourceNames: [agent]` grants nothing on server tokens, which
+/// give access to every key.
 fn token_access<'a>(verb: &'a str, name: Option<&'a str>) -> Access<'a> {
     Access { name, ..Access::cluster(verb, "tokens") }
 }
 
-fn token_life(seconds: u64) -> Result<SignedDuration, Status> {
+fn token_ttl(seconds: u64) -> Result<SignedDuration, Status> {
     if seconds == 0 {
         return Ok(DEFAULT_TTL);
     }
-    let life = i64::try_from(seconds).ok().map(SignedDuration::from_secs).filter(|life| *life <= MAX_TTL);
-    life.ok_or_else(|| Status::invalid_argument("a join token lives for a year at most"))
+    let ttl = i64::try_from(seconds).ok().map(SignedDuration::from_secs).filter(|ttl| *ttl <= MAX_TTL);
+    ttl.ok_or_else(|| Status::invalid_argument("the TTL of a join token must be at most one year"))
 }
 
 pub(super) fn tokens_status(error: TokensError) -> Status {

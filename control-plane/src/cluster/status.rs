@@ -1,29 +1,29 @@
-//! What a status says beyond what the master that answers knows itself.
+//! Completes a cluster status response with information that the responding master does not have itself.
 
 use xebec_proto::v1::{Certificate, ClusterStatusResponse};
 use xebec_store::{Member, StoreStatus};
 
-/// The other masters.
+/// Returns all members except this master.
 pub(crate) fn others(status: &StoreStatus) -> impl Iterator<Item = &Member> {
-    status.members.iter().map(|one| &one.member).filter(|member| member.id != status.node_id)
+    status.members.iter().map(|entry| &entry.member).filter(|member| member.id != status.node_id)
 }
 
-/// Adds what the others have answered: the leader's knowledge of everybody's log, and how each one's snapshots go.
-pub(super) fn complete(answer: &mut ClusterStatusResponse, others: Vec<ClusterStatusResponse>) {
-    let others: Vec<_> = others.into_iter().filter(|other| other.cluster_id == answer.cluster_id).collect();
-    let mut members = answer.members.iter().filter_map(|one| one.member.as_ref());
-    let leader = members.find(|member| member.id == answer.leader_id).map(|member| member.name.clone());
-    if let Some(leader) = others.iter().find(|other| leader.as_ref() == Some(&other.answered_by)) {
-        answer.members.clone_from(&leader.members);
+/// Merges the other masters' responses: the leader's view of each member's log, and each master's snapshot status.
+pub(super) fn merge_peer_status(response: &mut ClusterStatusResponse, peers: Vec<ClusterStatusResponse>) {
+    let peers: Vec<_> = peers.into_iter().filter(|other| other.cluster_id == response.cluster_id).collect();
+    let mut members = response.members.iter().filter_map(|entry| entry.member.as_ref());
+    let leader = members.find(|member| member.id == response.leader_id).map(|member| member.name.clone());
+    if let Some(leader) = peers.iter().find(|other| leader.as_ref() == Some(&other.answered_by)) {
+        response.members.clone_from(&leader.members);
     }
-    answer.heard_nodes.extend(others.iter().flat_map(|other| other.heard_nodes.iter().cloned()));
-    answer.snapshots.extend(others.into_iter().flat_map(|other| other.snapshots));
+    response.heard_nodes.extend(peers.iter().flat_map(|other| other.heard_nodes.iter().cloned()));
+    response.snapshots.extend(peers.into_iter().flat_map(|other| other.snapshots));
 }
 
-/// Adds the certificates that end soon; the first of them by name.
-pub(super) fn warn_of(answer: &mut ClusterStatusResponse, ending: Vec<Certificate>) {
-    answer.ending_certificates = u32::try_from(ending.len()).unwrap_or(u32::MAX);
-    answer.first_to_end = ending.into_iter().next();
+/// Adds the number of certificates that expire soon, and the first of them.
+pub(super) fn add_expiring_certificates(response: &mut ClusterStatusResponse, expiring: Vec<Certificate>) {
+    response.ending_certificates = u32::try_from(expiring.len()).unwrap_or(u32::MAX);
+    response.first_to_end = expiring.into_iter().next();
 }
 
 #[cfg(test)]
@@ -32,8 +32,8 @@ mod tests {
 
     use super::*;
 
-    /// As one of three masters answers, of which the first leads.
-    fn answer(cluster_id: &str, name: &str, lag: u64) -> ClusterStatusResponse {
+    /// The response of one of three masters, where m1 is the leader.
+    fn response(cluster_id: &str, name: &str, lag: u64) -> ClusterStatusResponse {
         let member = |id: u64| {
             let member = Member { id, name: format!("m{id}"), ..Member::default() };
             MemberStatus { member: Some(member), lag, ..MemberStatus::default() }
@@ -48,19 +48,19 @@ mod tests {
         }
     }
 
-    fn check(own: &str, others: &[(&str, &str)], lag: u64, masters: &[&str]) {
-        let mut found = answer("c", own, 0);
-        complete(
+    fn check(own_name: &str, others: &[(&str, &str)], lag: u64, masters: &[&str]) {
+        let mut found = response("c", own_name, 0);
+        merge_peer_status(
             &mut found,
-            others.iter().map(|(cluster, name)| answer(cluster, name, name.len() as u64 + 5)).collect(),
+            others.iter().map(|(cluster, name)| response(cluster, name, name.len() as u64 + 5)).collect(),
         );
-        assert_eq!(found.members[1].lag, lag, "{own} {others:?}");
-        let told: Vec<&str> = found.snapshots.iter().map(|one| one.master.as_str()).collect();
-        assert_eq!(told, masters, "{own} {others:?}");
+        assert_eq!(found.members[1].lag, lag, "{own_name} {others:?}");
+        let reported: Vec<&str> = found.snapshots.iter().map(|entry| entry.master.as_str()).collect();
+        assert_eq!(reported, masters, "{own_name} {others:?}");
     }
 
     #[test]
-    fn the_leader_knows_of_logs_and_each_master_of_its_snapshots() {
+    fn merge_takes_lag_from_the_leader_and_snapshots_from_each_master() {
         check("m2", &[("c", "m3"), ("c", "m1")], 7, &["m2", "m3", "m1"]);
         check("m1", &[("c", "m3")], 0, &["m1", "m3"]);
         check("m2", &[("c", "m3")], 0, &["m2", "m3"]);

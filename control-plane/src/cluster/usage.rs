@@ -1,29 +1,31 @@
-//! What nodes and pods use, as `xebec top` shows it, from the agents' newest reports.
+//! Resource usage of nodes and pods for `xebec top`, from the agents' latest reports.
 
 use xebec_proto::v1::{NodeUsageRow, PodUsageRow, UsageResponse};
 
-use crate::nodes::NodeUsageReport;
+use crate::agent_sessions::NodeUsageReport;
+pub use crate::compat::deprecated_cluster_usage_aliases::*;
 
-/// The newest report of each node that this master hears.
+/// Returns the latest report that this master has received from each node.
 pub type UsageSource = dyn Fn() -> Vec<NodeUsageReport> + Send + Sync;
 
-/// All nodes, and the pods of one namespace (`None`: of all), by name.
-pub fn answer(reports: Vec<NodeUsageReport>, namespace: Option<&str>) -> UsageResponse {
-    let mut answer = UsageResponse::default();
+/// Returns the usage of all nodes and of the pods in `namespace` (`None` means all namespaces), sorted by name.
+pub fn usage_response(reports: Vec<NodeUsageReport>, namespace: Option<&str>) -> UsageResponse {
+    let mut response = UsageResponse::default();
     for NodeUsageReport { node, usage } in reports {
         let row = NodeUsageRow { name: node, cpu_nanocores: usage.cpu_nanocores, memory_bytes: usage.memory_bytes };
-        answer.nodes.push(row);
-        let wanted = usage.pods.into_iter().filter(|pod| namespace.is_none_or(|namespace| pod.namespace == namespace));
-        answer.pods.extend(wanted.map(|pod| PodUsageRow {
+        response.nodes.push(row);
+        let selected =
+            usage.pods.into_iter().filter(|pod| namespace.is_none_or(|namespace| pod.namespace == namespace));
+        response.pods.extend(selected.map(|pod| PodUsageRow {
             namespace: pod.namespace,
             name: pod.name,
             cpu_nanocores: pod.cpu_nanocores,
             memory_bytes: pod.memory_bytes,
         }));
     }
-    answer.nodes.sort_by(|a, b| a.name.cmp(&b.name));
-    answer.pods.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
-    answer
+    response.nodes.sort_by(|a, b| a.name.cmp(&b.name));
+    response.pods.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
+    response
 }
 
 #[cfg(test)]
@@ -33,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pods_are_those_of_the_namespace() {
+    fn pods_are_filtered_by_namespace_and_sorted() {
         let pod = |namespace: &str, name: &str| PodUsage {
             namespace: namespace.into(),
             name: name.into(),
@@ -42,8 +44,9 @@ mod tests {
         let usage =
             NodeUsage { pods: vec![pod("shop", "b"), pod("bank", "c"), pod("shop", "a")], ..NodeUsage::default() };
         let reports = vec![NodeUsageReport { node: "n1".into(), usage }];
-        let names =
-            |namespace| answer(reports.clone(), namespace).pods.into_iter().map(|pod| pod.name).collect::<Vec<_>>();
+        let names = |namespace| {
+            usage_response(reports.clone(), namespace).pods.into_iter().map(|pod| pod.name).collect::<Vec<_>>()
+        };
         assert_eq!(names(Some("shop")), ["a", "b"]);
         assert_eq!(names(None), ["c", "a", "b"]);
     }

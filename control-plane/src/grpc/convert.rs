@@ -1,15 +1,16 @@
-//! Messages to the registry's words, and objects back.
+//! Converts gRPC messages to registry types, and objects back to messages.
 
-use xebec_api::patch::PatchKind;
-use xebec_api::{Catalogue, FieldSelector, Kind, LabelSelector, Scope as KindScope, Status, Subresource, decode};
+use xebec_apiserver::registry::{
+    ApplyConfiguration, DeleteOptions, FieldValidation, Freshness, ListOptions, Patch, Scope, Stored, Target,
+    WatchFrom, WatchOptions, WriteOptions,
+};
+use xebec_kinds::patch::PatchKind;
+use xebec_kinds::{Catalogue, FieldSelector, Kind};
+use xebec_model::encoding::decode;
+use xebec_model::{LabelSelector, Scope as KindScope, Status, Subresource};
 use xebec_proto::v1;
 
-use crate::registry::{
-    Configuration, DeleteOptions, FieldValidation, Freshness, ListOptions, Patch, Scope, Stored, Target, WatchFrom,
-    WatchOptions, WriteOptions,
-};
-
-/// The kind that a target names.
+/// Looks up the kind of a target.
 fn kind(kinds: &Catalogue, target: &v1::Target) -> Result<&'static Kind, Status> {
     kinds.find(&target.group, &target.version, &target.resource).ok_or_else(Status::no_such_resource)
 }
@@ -19,18 +20,21 @@ fn namespace(kind: &Kind, namespace: &str) -> Option<String> {
     namespaced.then(|| namespace.to_owned())
 }
 
-/// One object; it must be named unless `may_be_new`.
+/// Resolves a single object. A name is required unless `may_be_new`.
 pub(super) fn target(kinds: &Catalogue, message: Option<&v1::Target>, may_be_new: bool) -> Result<Target, Status> {
-    let message = message.ok_or_else(|| Status::bad_request("the request names no target"))?;
+    let message = message.ok_or_else(|| Status::bad_request("the request has no target"))?;
     let kind = kind(kinds, message)?;
     let subresource = match message.subresource.as_str() {
         "" => None,
-        word => Some(Subresource::parse(word).ok_or_else(Status::no_such_resource)?),
+        text => Some(Subresource::parse(text).ok_or_else(Status::no_such_resource)?),
     };
     let target =
         Target { kind, namespace: namespace(kind, &message.namespace), name: message.name.clone(), subresource };
     if kind.is_namespaced() && target.namespace.is_none() {
-        return Err(Status::bad_request(format!("{} live in namespaces, and the request names none", kind.plural)));
+        return Err(Status::bad_request(format!(
+            "{} are namespaced, but the request specifies no namespace",
+            kind.plural
+        )));
     }
     let named = !target.name.is_empty() || (may_be_new && target.subresource.is_none());
     if !named || target.name.contains('/') {
@@ -39,9 +43,9 @@ pub(super) fn target(kinds: &Catalogue, message: Option<&v1::Target>, may_be_new
     Ok(target)
 }
 
-/// A kind, or a namespace's worth of it.
+/// Resolves a collection: all objects of a kind, optionally in one namespace.
 pub(super) fn scope(kinds: &Catalogue, message: Option<&v1::Target>) -> Result<Scope, Status> {
-    let message = message.ok_or_else(|| Status::bad_request("the request names no target"))?;
+    let message = message.ok_or_else(|| Status::bad_request("the request has no target"))?;
     let kind = kind(kinds, message)?;
     Ok(Scope { kind, namespace: namespace(kind, &message.namespace) })
 }
@@ -65,7 +69,7 @@ fn version(text: &str) -> Result<Option<u64>, Status> {
     }
 }
 
-/// How fresh a read must be.
+/// Parses the `resourceVersion` of a read.
 pub(super) fn freshness(resource_version: &str) -> Result<Freshness, Status> {
     Ok(match version(resource_version)? {
         None => Freshness::Latest,
@@ -81,8 +85,11 @@ pub(super) fn list(kind: &Kind, request: &v1::ListRequest) -> Result<ListOptions
     Ok(ListOptions { labels, fields, limit: request.limit as usize, continue_token, freshness })
 }
 
-/// What a delete of many selects.
-pub(super) fn selected(kind: &Kind, request: &v1::DeleteCollectionRequest) -> Result<ListOptions, Status> {
+/// Parses the selectors of a DeleteCollection request.
+pub(super) fn delete_collection_options(
+    kind: &Kind,
+    request: &v1::DeleteCollectionRequest,
+) -> Result<ListOptions, Status> {
     let (labels, fields) = selectors(kind, &request.label_selector, &request.field_selector)?;
     Ok(ListOptions { labels, fields, ..ListOptions::default() })
 }
@@ -112,9 +119,9 @@ pub(super) fn write(options: Option<&v1::WriteOptions>) -> Result<WriteOptions, 
         "" | "Strict" => FieldValidation::Strict,
         "Warn" => FieldValidation::Warn,
         "Ignore" => FieldValidation::Ignore,
-        word => {
+        text => {
             return Err(Status::bad_request(format!(
-                "fieldValidation: Unsupported value: \"{word}\": supported values: \"Ignore\", \"Strict\", \"Warn\""
+                "fieldValidation: Unsupported value: \"{text}\": supported values: \"Ignore\", \"Strict\", \"Warn\""
             )));
         }
     };
@@ -135,23 +142,22 @@ pub(super) fn patch(request: &v1::PatchRequest) -> Result<Patch, Status> {
     Ok(Patch { kind, body: decode::json_or_yaml(&request.patch)? })
 }
 
-pub(super) fn configuration(request: &v1::PatchRequest) -> Result<Configuration, Status> {
-    Ok(Configuration { body: decode::json_or_yaml(&request.patch)?, force: request.force })
+pub(super) fn configuration(request: &v1::PatchRequest) -> Result<ApplyConfiguration, Status> {
+    Ok(ApplyConfiguration { body: decode::json_or_yaml(&request.patch)?, force: request.force })
 }
 
-/// That something was done to an object, as a message: the Status that REST clients get.
+/// Returns the success Status that REST clients get, as a message.
 pub(super) fn success(kind: &Kind, stored: &Stored) -> v1::Object {
     v1::Object { revision: stored.revision, json: stored.success(kind).to_string().into() }
 }
 
-/// An object as a message.
 pub(super) fn object(stored: &Stored) -> v1::Object {
     v1::Object { revision: stored.revision, json: stored.to_json() }
 }
 
-/// A row of the kind table as a message.
+/// Converts an entry of the kind table to a message.
 pub(super) fn kind_row(kind: &Kind) -> v1::Kind {
-    let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+    let owned = |words: &[&str]| words.iter().map(|text| (*text).to_owned()).collect();
     v1::Kind {
         group: kind.group.to_owned(),
         version: kind.version.to_owned(),

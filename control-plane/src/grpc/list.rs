@@ -1,40 +1,42 @@
-//! Lists, in chunks that fit a gRPC message.
+//! Streams lists in chunks that fit into a gRPC message.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use jiff::Timestamp;
-use xebec_api::table::{self, IncludeObject};
-use xebec_api::{Kind, Status};
+use xebec_apiserver::registry::{Items, Listing, RequestContext, Stored};
+use xebec_kinds::Kind;
+use xebec_kinds::table::{self, IncludeObject};
+use xebec_model::Status;
 use xebec_proto::v1::{DeleteCollectionRequest, DeletedChunk, ListChunk, ListRequest, Representation};
 
-use super::{Answers, ObjectsService, convert};
-use crate::registry::{Items, Listing, RequestContext, Stored};
+use super::{ObjectsService, ResponseStream, convert};
 
-/// Bytes of objects in a chunk, about; a message may have 4 MiB.
-const CHUNK: usize = 512 * 1024;
+/// Approximate size of the objects in a chunk. A message may be up to 4 MiB.
+const CHUNK_BYTES: usize = 512 * 1024;
 
 impl ObjectsService {
     pub(super) async fn list_chunks(
         &self,
         cx: &RequestContext,
         request: &ListRequest,
-    ) -> Result<Answers<ListChunk>, Status> {
-        let scope = convert::scope(&self.kinds_now(), request.target.as_ref())?;
+    ) -> Result<ResponseStream<ListChunk>, Status> {
+        let scope = convert::scope(&self.current_kinds(), request.target.as_ref())?;
         let options = convert::list(scope.kind, request)?;
-        let listing = self.registry.list_as_wanted(cx, &scope, &options).await?;
+        let listing = self.registry.list_lazy(cx, &scope, &options).await?;
         let as_table = request.representation() == Representation::Table;
         let chunks = Chunks { kind: scope.kind, table: as_table.then(|| self.registry.now()), listing, sent: false };
         Ok(Box::pin(chunks.stream().map(Ok)))
     }
 
-    /// Deletes what the request selects, and shows it.
-    pub(super) async fn remove_many(
+    /// Deletes the selected objects and streams them back.
+    pub(super) async fn delete_collection_chunks(
         &self,
         cx: &RequestContext,
         request: &DeleteCollectionRequest,
-    ) -> Result<Answers<DeletedChunk>, Status> {
-        let scope = convert::scope(&self.kinds_now(), request.target.as_ref())?;
-        let (list, options) = (convert::selected(scope.kind, request)?, convert::delete(&request.options_json)?);
+    ) -> Result<ResponseStream<DeletedChunk>, Status> {
+        let scope = convert::scope(&self.current_kinds(), request.target.as_ref())?;
+        let (list, options) =
+            (convert::delete_collection_options(scope.kind, request)?, convert::delete(&request.options_json)?);
         let deleted = self.registry.delete_collection(cx, &scope, &list, &options).await?;
         let items = deleted.shown.unwrap_or_default().into();
         let listing = Listing { items, revision: 0, continue_token: None, remaining: None };
@@ -44,10 +46,10 @@ impl ObjectsService {
     }
 }
 
-/// The rest of a listing, encoded as it is wanted. There is one chunk even when there is no object.
+/// The remainder of a list, encoded in the requested representation. An empty list still yields one chunk.
 struct Chunks {
     kind: &'static Kind,
-    /// The time that tables show ages at; absent where objects are wanted.
+    /// For Table output, the time from which ages are computed. `None` for plain objects.
     table: Option<Timestamp>,
     listing: Listing<Items>,
     sent: bool,
@@ -68,10 +70,10 @@ impl Chunks {
         Some(ListChunk { revision: self.listing.revision, continue_token, items })
     }
 
-    /// The objects of the next chunk; none when none is left.
+    /// Takes the objects of the next chunk. Empty at the end of the list.
     async fn take(&mut self) -> Vec<Stored> {
         let (mut objects, mut bytes) = (Vec::new(), 0);
-        while bytes < CHUNK {
+        while bytes < CHUNK_BYTES {
             let Some(stored) = self.listing.items.next().await else { break };
             bytes += stored.object.bytes().len();
             objects.push(stored);
@@ -87,7 +89,7 @@ fn encode(kind: &Kind, table: Option<Timestamp>, objects: &[Stored]) -> Vec<Byte
     }
 }
 
-/// A Table of these objects.
+/// Encodes objects as a Table.
 pub(super) fn rows(kind: &Kind, objects: &[Stored], now: Timestamp) -> Bytes {
     let rows: Vec<_> = objects.iter().map(|stored| (&stored.object, stored.revision)).collect();
     Bytes::from(table::table(kind, &rows, IncludeObject::Metadata, now).to_string())

@@ -1,10 +1,10 @@
-//! The gRPC face of the registry: the service `xebec.v1.Objects`, which the CLI speaks.
+//! The gRPC front end of the registry: the service `xebec.v1.Objects`, which the CLI uses.
 //!
-//! It is as thin as the messages allow: a target is looked up in the kind table, options are read, the registry is
-//! called, and objects leave as their canonical JSON. A refusal carries the same Status that REST clients get, in the
-//! details of the gRPC status. The listener has put the caller, an `Arc<User>`, into the request's extensions.
+//! It is a thin layer: it looks up the target in the kind table, parses the options, calls the registry, and returns
+//! objects as canonical JSON. An error carries the same Status that REST clients get, in the details of the gRPC
+//! status. The listener has already put the caller, an `Arc<User>`, into the request's extensions.
 
-mod about;
+mod audit_info;
 mod convert;
 mod exec;
 mod list;
@@ -20,55 +20,53 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use audit_info::AuditInfo;
 use futures::Stream;
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use tonic::Request;
-use xebec_api::Status;
+use xebec_apiserver::audit::AuditTarget;
+use xebec_apiserver::authn::User;
+use xebec_apiserver::registry::{Registry, RequestContext};
+use xebec_apiserver::request::MAX_WRITE_DURATION;
+use xebec_model::Status;
 
-use crate::audit::Subject;
-use crate::authn::User;
-use crate::nodes::NodeStreams;
-use crate::registry::{Registry, RequestContext};
-use crate::request::LONGEST_WRITE;
-use about::About;
+use crate::agent_sessions::NodeStreams;
 
-/// How long a request may take, streams and admission webhooks apart.
+/// Timeout of a request, excluding streams and admission webhooks.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A stream of answers.
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, tonic::Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, tonic::Status>> + Send>>;
 
-/// The object API.
+/// The gRPC service for API objects.
 #[derive(Clone)]
 pub struct ObjectsService {
-    /// The objects.
     pub registry: Registry,
-    /// The way to the containers.
+    /// Opens log, exec, attach and port-forward streams to nodes.
     pub streams: Arc<dyn NodeStreams>,
     /// `host:port` of every master's API.
     pub masters: Receiver<Vec<String>>,
 }
 
-/// On whose behalf a request comes. Whoever records it learns what it is about.
-fn context_of<T: About>(request: &Request<T>) -> Result<RequestContext, Status> {
-    if let (Some(subject), Some(info)) = (request.extensions().get::<Subject>(), request.get_ref().about()) {
+/// Builds the request context and records the request's target for the audit log.
+fn audited_context<T: AuditInfo>(request: &Request<T>) -> Result<RequestContext, Status> {
+    if let (Some(subject), Some(info)) = (request.extensions().get::<AuditTarget>(), request.get_ref().audit_info()) {
         subject.set(info);
     }
     context(request)
 }
 
-/// On whose behalf a request comes.
+/// Builds the request context of the authenticated caller.
 fn context<T>(request: &Request<T>) -> Result<RequestContext, Status> {
     let user = request.extensions().get::<Arc<User>>().cloned().ok_or_else(Status::unauthorized)?;
     let now = Instant::now();
     Ok(RequestContext::new(user, now + REQUEST_TIMEOUT)
-        .limited_to(now + LONGEST_WRITE)
-        .noting(request.extensions().get()))
+        .limited_to(now + MAX_WRITE_DURATION)
+        .with_annotations(request.extensions().get()))
 }
 
-/// A refusal as gRPC carries it.
-fn refuse(status: Status) -> tonic::Status {
+/// Converts an API Status to a gRPC status.
+fn to_grpc_status(status: Status) -> tonic::Status {
     let json = status.to_json().to_string();
     xebec_proto::status::to_tonic(status.code, json.into(), status.message)
 }

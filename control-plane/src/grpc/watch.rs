@@ -1,23 +1,25 @@
-//! Watches, an event a message.
+//! Streams watch events, one per message.
 
 use bytes::Bytes;
 use futures::StreamExt;
 use jiff::Timestamp;
-use xebec_api::{Kind, Status};
+use xebec_apiserver::registry;
+use xebec_apiserver::registry::{RequestContext, Stored};
+use xebec_kinds::Kind;
+use xebec_model::Status;
 use xebec_proto::v1::watch_event::Type;
 use xebec_proto::v1::{Object, Representation, WatchEvent, WatchRequest};
 
 use super::list::rows;
-use super::{Answers, ObjectsService, convert};
-use crate::registry::{self, RequestContext, Stored};
+use super::{ObjectsService, ResponseStream, convert};
 
 impl ObjectsService {
     pub(super) async fn watch_events(
         &self,
         cx: &RequestContext,
         request: &WatchRequest,
-    ) -> Result<Answers<WatchEvent>, Status> {
-        let scope = convert::scope(&self.kinds_now(), request.target.as_ref())?;
+    ) -> Result<ResponseStream<WatchEvent>, Status> {
+        let scope = convert::scope(&self.current_kinds(), request.target.as_ref())?;
         let options = convert::watch(scope.kind, request)?;
         let table = request.representation() == Representation::Table;
         let (registry, kind) = (self.registry.clone(), scope.kind);
@@ -27,14 +29,14 @@ impl ObjectsService {
 }
 
 fn message(kind: &Kind, event: &registry::WatchEvent, table: Option<Timestamp>) -> WatchEvent {
-    let show = |stored: &Stored| match table {
+    let encode = |stored: &Stored| match table {
         None => convert::object(stored),
         Some(now) => Object { revision: stored.revision, json: rows(kind, std::slice::from_ref(stored), now) },
     };
     let (change, object) = match event {
-        registry::WatchEvent::Added(stored) => (Type::Added, show(stored)),
-        registry::WatchEvent::Modified(stored) => (Type::Modified, show(stored)),
-        registry::WatchEvent::Deleted(stored) => (Type::Deleted, show(stored)),
+        registry::WatchEvent::Added(stored) => (Type::Added, encode(stored)),
+        registry::WatchEvent::Modified(stored) => (Type::Modified, encode(stored)),
+        registry::WatchEvent::Deleted(stored) => (Type::Deleted, encode(stored)),
         registry::WatchEvent::Bookmark { revision, initial_events_end } => {
             (Type::Bookmark, bookmark(kind, *revision, *initial_events_end))
         }

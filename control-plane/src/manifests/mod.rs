@@ -1,20 +1,19 @@
-//! Manifests in a folder of each master, `manifests` in its data directory: applied when they appear or change, and kept.
+//! Auto-deploys the manifests in the `manifests` directory of each master's data directory. They are applied when they
+//! appear or change, and their objects are kept in place.
 //!
-//! ```text
-//!  folder.rs ──a look each second──▶ keeper.rs ──▶ write.rs ──as system:manifests──▶ registry
-//!                                       ▲                                              │
-//!                                       └── record.rs: what which file wants ◀─────────┘
-//! ```
+//! The directory is scanned every second ([`DirListing`]). [`ManifestReconciler`] compares the scan with the records,
+//! and [`ManifestWriter`] applies objects to the registry as `system:manifests`.
 //!
-//! Every master does this for its own folder. Records in the cluster say what each file of each master wants, and an annotation on an
-//! object names the one file that has it (`claims.rs`), so nobody deletes or changes what another file wants.
+//! Every master does this for its own directory. Records stored in the cluster list the objects that each file of each
+//! master declares, and an annotation on each object names the one file that owns it. No master therefore deletes or
+//! changes an object that another file declares.
 
 mod claims;
-mod folder;
 mod incomplete;
-mod keeper;
 mod name;
+mod reconciler;
 mod record;
+mod scan;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -27,120 +26,125 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use xebec_api::Status;
-use xebec_api::kinds::{CLUSTER_ROLE_BINDING, NAMESPACE};
+use xebec_apiserver::cache::Cache;
+use xebec_apiserver::registry::Registry;
+use xebec_apiserver::request::User;
+use xebec_apiserver::request::user::MANIFESTS;
+use xebec_kinds::kinds::{CLUSTER_ROLE_BINDING, NAMESPACE};
+use xebec_model::Status;
 use xebec_proto::ticks::every;
 
-use self::folder::FolderListing;
-use self::keeper::{FolderState, Keeper};
-use self::write::{FIELD_MANAGER, Writer};
-use crate::cache::Cache;
-use crate::registry::Registry;
-use crate::request::User;
-use crate::request::user::MANIFESTS;
-use crate::runtime::{Author, Recorder, recorder};
+pub(crate) use self::reconciler::Members;
+use self::reconciler::{ManifestReconciler, ScanState};
+pub(crate) use self::record::manifest_errors;
+use self::scan::DirListing;
+use self::write::{FIELD_MANAGER, ManifestWriter};
+use crate::controller_manager::{Author, Recorder, recorder};
 
-pub(crate) use self::keeper::Members;
-pub(crate) use self::record::faults;
+/// Interval between scans of the directory.
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// The directory counts as stable after this many identical scans.
+const STABLE_SCANS: u32 = 3;
+/// How often a stable directory is reconciled, which bounds the time to notice a deleted object.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(5);
+/// A scan that takes this long indicates a hung disk.
+const SCAN_HANG_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Between two looks at the folder.
-const LOOK: Duration = Duration::from_secs(1);
-/// After so many equal looks the folder is quiet.
-const QUIET: u32 = 3;
-/// In a quiet folder, how soon an object that somebody has deleted is missed.
-const REVIEW: Duration = Duration::from_secs(5);
-/// A folder that does not answer for so long is on a disk that hangs.
-const SILENCE: Duration = Duration::from_secs(30);
-
-/// What it takes.
-pub(crate) struct Context {
-    /// Where manifests are applied.
+/// Dependencies of the manifest loop.
+pub(crate) struct ManifestsContext {
     pub(crate) registry: Registry,
-    /// Where they are.
-    pub(crate) folder: PathBuf,
-    /// This master's name.
+    /// The manifest directory.
+    pub(crate) dir: PathBuf,
     pub(crate) master: String,
-    /// Who else has a folder.
+    /// The masters of the cluster, each of which has its own directory.
     pub(crate) members: Members,
 }
 
-/// Keeps what the folder says, until shutdown.
-pub(crate) async fn run(parts: Context, shutdown: CancellationToken) {
-    if let Err(error) = prepare(&parts.folder) {
-        tracing::warn!(folder = %parts.folder.display(), %error, "the folder for manifests cannot be made");
+/// Reconciles the manifest directory until shutdown.
+pub(crate) async fn run(context: ManifestsContext, shutdown: CancellationToken) {
+    if let Err(error) = create_dir(&context.dir) {
+        tracing::warn!(folder = %context.dir.display(), %error, "failed to create the manifest directory");
     }
     let author = Author { user: |_| User::manifests(), field_manager: FIELD_MANAGER };
-    let (recorder, telling) = recorder(parts.registry.clone(), author);
+    let (recorder, event_writer) = recorder(context.registry.clone(), author);
     tokio::select! {
         () = shutdown.cancelled() => {}
-        () = keep(parts, recorder) => {}
-        () = telling => {}
+        () = reconcile_loop(context, recorder) => {}
+        () = event_writer => {}
     }
 }
 
-/// Only root may look into it: manifests hold Secrets. What is there, or a link that leads nowhere now, stays.
-fn prepare(folder: &Path) -> io::Result<()> {
-    match std::fs::DirBuilder::new().mode(0o700).create(folder) {
+/// Creates the directory, accessible only to root because manifests contain Secrets. An existing entry, even a dangling
+/// symlink, is left as it is.
+fn create_dir(dir: &Path) -> io::Result<()> {
+    match std::fs::DirBuilder::new().mode(0o700).create(dir) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         _ => Ok(()),
     }
 }
 
-async fn keep(parts: Context, recorder: Recorder) {
-    let Context { registry, folder, master, members } = parts;
-    let mut keeper = Keeper {
-        writer: Writer::new(registry.clone()),
+async fn reconcile_loop(context: ManifestsContext, recorder: Recorder) {
+    let ManifestsContext { registry, dir, master, members } = context;
+    let mut reconciler = ManifestReconciler {
+        writer: ManifestWriter::new(registry.clone()),
         recorder,
         members,
         master,
-        root: folder.clone(),
-        work: BTreeMap::new(),
+        root: dir.clone(),
+        pending: BTreeMap::new(),
     };
-    let (mut before, mut equal, mut reviewed): (Option<FolderListing>, u32, Option<Instant>) = (None, 0, None);
-    let mut trouble = String::new();
-    let mut tick = every(LOOK);
+    let (mut previous, mut identical_scans, mut last_resync): (Option<DirListing>, u32, Option<Instant>) =
+        (None, 0, None);
+    let mut last_error = String::new();
+    let mut tick = every(SCAN_INTERVAL);
     loop {
         tick.tick().await;
-        if !is_open(registry.cache()) {
+        if !prerequisites_exist(registry.cache()) {
             continue;
         }
-        let (look, now) = (look(&folder).await, Instant::now());
-        let has_changed = before.as_ref().is_some_and(|before| *before != look);
-        equal = if has_changed { 0 } else { equal.saturating_add(1) };
-        let is_review = reviewed.is_none_or(|reviewed| now >= reviewed + REVIEW);
-        if equal <= QUIET || is_review || keeper.is_due(now) {
-            let state = FolderState { look: &look, before: before.as_ref(), is_quiet: equal >= QUIET, now };
-            let turned = keeper.turn(&state).await;
-            reviewed = if turned.is_ok() { Some(now) } else { reviewed };
-            tell(turned, &mut trouble);
+        let (scan, now) = (scan(&dir).await, Instant::now());
+        let has_changed = previous.as_ref().is_some_and(|previous| *previous != scan);
+        identical_scans = if has_changed { 0 } else { identical_scans.saturating_add(1) };
+        let is_resync_due = last_resync.is_none_or(|last_resync| now >= last_resync + RESYNC_INTERVAL);
+        if identical_scans <= STABLE_SCANS || is_resync_due || reconciler.is_due(now) {
+            let state = ScanState {
+                listing: &scan,
+                previous: previous.as_ref(),
+                is_stable: identical_scans >= STABLE_SCANS,
+                now,
+            };
+            let result = reconciler.reconcile(&state).await;
+            last_resync = if result.is_ok() { Some(now) } else { last_resync };
+            log_if_changed(result, &mut last_error);
         }
-        before = Some(look);
+        previous = Some(scan);
     }
 }
 
-/// Tells what holds all manifests up, once for as long as it lasts.
-fn tell(turned: Result<(), Status>, trouble: &mut String) {
-    let before = std::mem::replace(trouble, turned.err().map(|status| status.message).unwrap_or_default());
-    if !trouble.is_empty() && *trouble != before {
-        tracing::warn!(reason = trouble.as_str(), "manifests wait");
+/// Logs an error that blocks all manifests, once for as long as it persists.
+fn log_if_changed(result: Result<(), Status>, last_error: &mut String) {
+    let previous = std::mem::replace(last_error, result.err().map(|status| status.message).unwrap_or_default());
+    if !last_error.is_empty() && *last_error != previous {
+        tracing::warn!(reason = last_error.as_str(), "cannot apply manifests yet");
     }
 }
 
-/// Whether the cluster has what applying takes. The leader makes it when the cluster is new, or when it is the first of a newer release.
-fn is_open(cache: &Cache) -> bool {
+/// Whether the namespace and the ClusterRoleBinding needed for applying exist. The leader creates them in a new
+/// cluster, or when it is the first leader of a newer release.
+fn prerequisites_exist(cache: &Cache) -> bool {
     cache.get(&NAMESPACE, None, record::NAMESPACE).is_some()
         && cache.get(&CLUSTER_ROLE_BINDING, None, MANIFESTS).is_some()
 }
 
-async fn look(folder: &Path) -> FolderListing {
-    let root = folder.to_owned();
-    let mut looking = tokio::task::spawn_blocking(move || FolderListing::at(&root));
-    let looked = match tokio::time::timeout(SILENCE, &mut looking).await {
-        Ok(looked) => looked,
+async fn scan(dir: &Path) -> DirListing {
+    let root = dir.to_owned();
+    let mut scanning = tokio::task::spawn_blocking(move || DirListing::scan(&root));
+    let scanned = match tokio::time::timeout(SCAN_HANG_TIMEOUT, &mut scanning).await {
+        Ok(scanned) => scanned,
         Err(_) => {
-            tracing::warn!(folder = %folder.display(), "the folder with manifests does not answer; what it made stays");
-            looking.await
+            tracing::warn!(folder = %dir.display(), "the manifest directory is not responding; its objects are left in place");
+            scanning.await
         }
     };
-    looked.expect("a look does not panic, and is not cancelled")
+    scanned.expect("a scan does not panic and is not cancelled")
 }

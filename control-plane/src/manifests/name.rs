@@ -1,18 +1,18 @@
-//! What records call objects: `deployments.apps/shop/web`, `namespaces/shop`.
+//! Object names as used in manifest records: `deployments.apps/shop/web`, `namespaces/shop`.
 
 use std::fmt;
 use std::str::FromStr;
 
-use xebec_api::manifest::Manifest;
-use xebec_api::{Catalogue, Reason, Status};
+use xebec_apiserver::request::Target;
+use xebec_kinds::Catalogue;
+use xebec_model::encoding::manifest::Manifest;
+use xebec_model::{Reason, Status};
 
-use crate::request::Target;
+/// The namespace of namespaced objects that specify none.
+const DEFAULT_NAMESPACE: &str = "default";
 
-/// Where objects of namespaced kinds go that name no namespace.
-const DEFAULT: &str = "default";
-
-/// Resources whose deletion takes volumes or other objects with it.
-const HOLD_DATA: [&str; 6] = [
+/// Resources whose deletion also deletes volumes or other objects.
+const DATA_RESOURCES: [&str; 6] = [
     "namespaces",
     "persistentvolumeclaims",
     "persistentvolumes",
@@ -21,19 +21,19 @@ const HOLD_DATA: [&str; 6] = [
     "volumesnapshotcontents.snapshot.storage.k8s.io",
 ];
 
-/// An object, in whichever version. Unlike a [`Target`] it outlasts its kind.
+/// A version-independent object name. Unlike a [`Target`], it stays valid after its kind is removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Name {
-    /// `deployments.apps`
+pub(super) struct ObjectName {
+    /// Such as `deployments.apps`.
     resource: String,
-    /// Empty for what is in none.
+    /// Empty for cluster-scoped objects.
     namespace: String,
     name: String,
 }
 
-impl From<&Target> for Name {
-    fn from(target: &Target) -> Name {
-        Name {
+impl From<&Target> for ObjectName {
+    fn from(target: &Target) -> ObjectName {
+        ObjectName {
             resource: target.kind.resource(),
             namespace: target.namespace.clone().unwrap_or_default(),
             name: target.name.clone(),
@@ -41,7 +41,7 @@ impl From<&Target> for Name {
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/", self.resource)?;
         if !self.namespace.is_empty() {
@@ -51,34 +51,34 @@ impl fmt::Display for Name {
     }
 }
 
-/// Somebody has changed a record by hand.
+/// An invalid name, which means that a record was edited by hand.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct NoName;
+pub(super) struct InvalidObjectName;
 
-impl FromStr for Name {
-    type Err = NoName;
+impl FromStr for ObjectName {
+    type Err = InvalidObjectName;
 
-    fn from_str(text: &str) -> Result<Name, NoName> {
+    fn from_str(text: &str) -> Result<ObjectName, InvalidObjectName> {
         let parts: Vec<&str> = text.split('/').collect();
         let (resource, namespace, name) = match parts[..] {
             [resource, name] => (resource, "", name),
             [resource, namespace, name] => (resource, namespace, name),
-            _ => return Err(NoName),
+            _ => return Err(InvalidObjectName),
         };
         if resource.is_empty() || name.is_empty() {
-            return Err(NoName);
+            return Err(InvalidObjectName);
         }
-        Ok(Name { resource: resource.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() })
+        Ok(ObjectName { resource: resource.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() })
     }
 }
 
-impl Name {
+impl ObjectName {
     /// Whether deleting the object destroys data that no manifest can bring back.
     pub(super) fn holds_data(&self) -> bool {
-        HOLD_DATA.contains(&self.resource.as_str())
+        DATA_RESOURCES.contains(&self.resource.as_str())
     }
 
-    /// Where the object is kept; none if its kind is gone, and all objects of that kind with it.
+    /// Returns the object's target, or `None` if its kind, and thus the object, no longer exists.
     pub(super) fn target(&self, kinds: &Catalogue) -> Option<Target> {
         let (plural, group) = self.resource.split_once('.').unwrap_or((&self.resource, ""));
         let namespace = Some(self.namespace.as_str()).filter(|namespace| !namespace.is_empty());
@@ -86,7 +86,7 @@ impl Name {
     }
 }
 
-/// Where the object of a manifest goes.
+/// Resolves the target of a manifest's object.
 pub(super) fn target_of(manifest: &Manifest, kinds: &Catalogue) -> Result<Target, Status> {
     let (version, kind) = (manifest.api_version(), manifest.kind());
     let Some(kind) = kinds.find_api_version(version, kind) else {
@@ -98,41 +98,44 @@ pub(super) fn target_of(manifest: &Manifest, kinds: &Catalogue) -> Result<Target
     Ok(Target::new(kind, kind.is_namespaced().then(|| namespace_of(manifest)), manifest.name()))
 }
 
-/// The namespace of an object whose kind has any.
+/// Returns the namespace to use if the object's kind is namespaced.
 pub(super) fn namespace_of(manifest: &Manifest) -> &str {
-    manifest.namespace().filter(|namespace| !namespace.is_empty()).unwrap_or(DEFAULT)
+    manifest.namespace().filter(|namespace| !namespace.is_empty()).unwrap_or(DEFAULT_NAMESPACE)
 }
 
 #[cfg(test)]
 mod tests {
-    use xebec_api::manifest;
-    use xebec_api::yaml::Reader;
+    use xebec_model::encoding::manifest;
+    use xebec_model::encoding::yaml::Reader;
 
     use super::*;
 
-    fn found(text: &str) -> Result<Target, Status> {
+    fn resolve(text: &str) -> Result<Target, Status> {
         let manifest = manifest::parse(text, "a.yaml", Reader::Master).unwrap().remove(0);
         target_of(&manifest, &Catalogue::default())
     }
 
-    fn check(text: &str, expect: &str) {
-        let name = Name::from(&found(text).unwrap());
-        assert_eq!((name.to_string().as_str(), expect.parse::<Name>().as_ref()), (expect, Ok(&name)));
-        assert_eq!(Name::from(&name.target(&Catalogue::default()).unwrap()), name);
+    fn check(text: &str, expected: &str) {
+        let name = ObjectName::from(&resolve(text).unwrap());
+        assert_eq!((name.to_string().as_str(), expected.parse::<ObjectName>().as_ref()), (expected, Ok(&name)));
+        assert_eq!(ObjectName::from(&name.target(&Catalogue::default()).unwrap()), name);
     }
 
     #[test]
-    fn objects_are_found_by_what_records_call_them() {
+    fn object_names_round_trip() {
         check("{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}}", "deployments.apps/default/web");
         check("{apiVersion: v1, kind: Secret, metadata: {name: s, namespace: shop}}", "secrets/shop/s");
         check("{apiVersion: v1, kind: Namespace, metadata: {name: shop, namespace: x}}", "namespaces/shop");
-        assert_eq!("secrets".parse::<Name>(), Err(NoName));
+        assert_eq!("secrets".parse::<ObjectName>(), Err(InvalidObjectName));
     }
 
     #[test]
-    fn what_cannot_be_applied_says_why() {
-        let why = |text| found(text).unwrap_err().message;
-        assert_eq!(why("{apiVersion: v1, kind: Gadget, metadata: {name: a}}"), "v1 has no kind Gadget");
-        assert_eq!(why("{apiVersion: v1, kind: Pod, metadata: {generateName: a-}}"), "a Pod needs a metadata.name");
+    fn unresolvable_manifest_is_rejected_with_a_reason() {
+        let error_of = |text| resolve(text).unwrap_err().message;
+        assert_eq!(error_of("{apiVersion: v1, kind: Gadget, metadata: {name: a}}"), "v1 has no kind Gadget");
+        assert_eq!(
+            error_of("{apiVersion: v1, kind: Pod, metadata: {generateName: a-}}"),
+            "a Pod needs a metadata.name"
+        );
     }
 }

@@ -1,50 +1,52 @@
+//! Tests of applying a manifests directory to a registry.
+
 use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use xebec_api::kinds::EVENT;
+use xebec_apiserver::registry::Target;
+use xebec_apiserver::testing::{Fixture, target};
+use xebec_kinds::kinds::EVENT;
 use xebec_proto::v1::ManifestFault;
 
 use super::record::records;
 use super::*;
-use crate::registry::Target;
-use crate::registry::testing::{Fixture, target};
 
-/// Later than any retry.
-const LATER: Duration = Duration::from_secs(3600);
+/// Longer than any retry backoff.
+const PAST_BACKOFF: Duration = Duration::from_secs(3600);
 
-/// A master's folder, looked at when a test wants it.
+/// A master's manifest directory, reconciled on demand.
 struct Master {
-    place: TempDir,
-    keeper: Keeper,
+    temp: TempDir,
+    reconciler: ManifestReconciler,
     now: Instant,
 }
 
 impl Master {
     fn new(fixture: &Fixture, name: &str) -> Master {
-        let place = tempfile::tempdir().unwrap();
-        let root = place.path().join("manifests");
-        prepare(&root).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let root = temp.path().join("manifests");
+        create_dir(&root).unwrap();
         let author = Author { user: |_| User::manifests(), field_manager: FIELD_MANAGER };
-        let (recorder, telling) = recorder(fixture.registry.clone(), author);
-        tokio::spawn(telling);
-        let keeper = Keeper {
-            writer: Writer::new(fixture.registry.clone()),
+        let (recorder, event_writer) = recorder(fixture.registry.clone(), author);
+        tokio::spawn(event_writer);
+        let reconciler = ManifestReconciler {
+            writer: ManifestWriter::new(fixture.registry.clone()),
             recorder,
             members: std::sync::Arc::new(|| ["m1", "m2"].map(str::to_owned).to_vec()),
             master: name.to_owned(),
             root,
-            work: BTreeMap::new(),
+            pending: BTreeMap::new(),
         };
-        Master { place, keeper, now: Instant::now() }
+        Master { temp, reconciler, now: Instant::now() }
     }
 
     fn root(&self) -> &Path {
-        &self.keeper.root
+        &self.reconciler.root
     }
 
-    /// A file with ConfigMaps, each by its name and what it says.
+    /// Writes a file with ConfigMaps, given as (name, text) pairs.
     fn write(&self, file: &str, config_maps: &[(&str, &str)]) {
         let document = |(name, text): &(&str, &str)| {
             format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata: {{text: {text}}}\n")
@@ -52,12 +54,12 @@ impl Master {
         fs::write(self.root().join(file), config_maps.iter().map(document).collect::<Vec<_>>().join("---\n")).unwrap();
     }
 
-    /// What is done about a folder that nobody has touched for a while.
-    async fn turn(&mut self) {
-        self.now += LATER;
-        let look = FolderListing::at(self.root());
-        let state = FolderState { look: &look, before: None, is_quiet: true, now: self.now };
-        self.keeper.turn(&state).await.unwrap();
+    /// Runs one reconcile pass, treating the directory as stable.
+    async fn reconcile(&mut self) {
+        self.now += PAST_BACKOFF;
+        let listing = DirListing::scan(self.root());
+        let state = ScanState { listing: &listing, previous: None, is_stable: true, now: self.now };
+        self.reconciler.reconcile(&state).await.unwrap();
     }
 }
 
@@ -72,69 +74,72 @@ fn config_map(fixture: &Fixture, name: &str) -> Option<Value> {
     fixture.cache.get(target.kind, Some("default"), name).map(|stored| stored.to_value())
 }
 
-fn says(fixture: &Fixture, name: &str) -> Option<String> {
+fn text_of(fixture: &Fixture, name: &str) -> Option<String> {
     config_map(fixture, name)?["data"]["text"].as_str().map(str::to_owned)
 }
 
 fn problems(fixture: &Fixture) -> Vec<(String, String)> {
-    faults(&fixture.cache).into_iter().map(|ManifestFault { file, problem, .. }| (file, problem)).collect()
+    manifest_errors(&fixture.cache).into_iter().map(|ManifestFault { file, problem, .. }| (file, problem)).collect()
 }
 
 #[tokio::test]
-async fn what_a_file_says_is_made_changed_and_deleted() {
+async fn objects_are_created_updated_and_deleted_with_their_file() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     master.write("web.yaml", &[("a", "one"), ("b", "one")]);
-    master.turn().await;
-    assert_eq!([says(&fixture, "a"), says(&fixture, "b")], [Some("one".to_owned()), Some("one".to_owned())]);
+    master.reconcile().await;
+    assert_eq!([text_of(&fixture, "a"), text_of(&fixture, "b")], [Some("one".to_owned()), Some("one".to_owned())]);
     master.write("web.yaml", &[("a", "second")]);
-    master.turn().await;
-    assert_eq!([says(&fixture, "a"), says(&fixture, "b")], [Some("second".to_owned()), None]);
+    master.reconcile().await;
+    assert_eq!([text_of(&fixture, "a"), text_of(&fixture, "b")], [Some("second".to_owned()), None]);
     fs::remove_file(master.root().join("web.yaml")).unwrap();
-    master.turn().await;
-    assert_eq!((says(&fixture, "a"), records(&fixture.cache)), (None, Vec::new()));
+    master.reconcile().await;
+    assert_eq!((text_of(&fixture, "a"), records(&fixture.cache)), (None, Vec::new()));
 }
 
 #[tokio::test]
-async fn a_master_asks_the_others_only_while_there_is_something_to_do() {
+async fn directory_is_settled_only_when_no_work_remains() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
-    let is_settled = |master: &Master| master.keeper.is_settled(&FolderListing::at(master.root()));
-    assert!(is_settled(&master), "there is nothing");
+    let is_settled = |master: &Master| master.reconciler.is_settled(&DirListing::scan(master.root()));
+    assert!(is_settled(&master), "the directory is empty");
     master.write("web.yaml", &[("a", "one")]);
     assert!(!is_settled(&master));
-    master.turn().await;
+    master.reconcile().await;
     fs::write(master.root().join("other.yaml.skip"), "").unwrap();
     assert!(is_settled(&master));
-    let options = crate::registry::DeleteOptions::default();
+    let options = xebec_apiserver::registry::DeleteOptions::default();
     let a = target("configmaps", Some("default"), "a");
-    fixture.registry.delete(&crate::registry::testing::cx(), &a, &options).await.unwrap();
+    fixture.registry.delete(&xebec_apiserver::testing::cx(), &a, &options).await.unwrap();
     assert!(!is_settled(&master));
-    master.turn().await;
+    master.reconcile().await;
     fs::remove_file(master.root().join("web.yaml")).unwrap();
-    assert!(!is_settled(&master), "what it made is to be deleted");
+    assert!(!is_settled(&master), "its objects still have to be deleted");
 }
 
 #[tokio::test]
-async fn what_somebody_has_deleted_comes_back_and_what_was_there_before_stays() {
+async fn deleted_object_is_recreated_and_preexisting_object_is_not_pruned() {
     let fixture = cluster().await;
     fixture.config_map("old", "by hand").await.unwrap();
     let mut master = Master::new(&fixture, "m1");
     master.write("web.yaml", &[("new", "file"), ("old", "file")]);
-    master.turn().await;
+    master.reconcile().await;
     let new = target("configmaps", Some("default"), "new");
-    let options = crate::registry::DeleteOptions::default();
-    fixture.registry.delete(&crate::registry::testing::cx(), &new, &options).await.unwrap();
-    master.turn().await;
-    assert_eq!([says(&fixture, "new"), says(&fixture, "old")], [Some("file".to_owned()), Some("file".to_owned())]);
+    let options = xebec_apiserver::registry::DeleteOptions::default();
+    fixture.registry.delete(&xebec_apiserver::testing::cx(), &new, &options).await.unwrap();
+    master.reconcile().await;
+    assert_eq!(
+        [text_of(&fixture, "new"), text_of(&fixture, "old")],
+        [Some("file".to_owned()), Some("file".to_owned())]
+    );
     fs::remove_file(master.root().join("web.yaml")).unwrap();
-    master.turn().await;
-    assert_eq!(says(&fixture, "new"), None);
+    master.reconcile().await;
+    assert_eq!(text_of(&fixture, "new"), None);
     assert_eq!(config_map(&fixture, "old").unwrap()["metadata"]["annotations"], Value::Null);
 }
 
-/// A Job that is deleted by itself when it has ended, and a ConfigMap.
-const WORK: &str = "
+/// A Job that deletes itself when it finishes, and a ConfigMap.
+const JOB_MANIFEST: &str = "
 apiVersion: batch/v1
 kind: Job
 metadata: {name: migrate}
@@ -148,30 +153,30 @@ metadata: {name: a}
 ";
 
 #[tokio::test]
-async fn a_job_that_has_deleted_itself_does_not_do_its_work_again() {
+async fn job_deleted_by_its_ttl_is_not_recreated() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     let file = master.root().join("web.yaml");
-    fs::write(&file, WORK).unwrap();
-    master.turn().await;
+    fs::write(&file, JOB_MANIFEST).unwrap();
+    master.reconcile().await;
     let job = target("jobs", Some("default"), "migrate");
-    let is_there = || fixture.cache.get(job.kind, Some("default"), "migrate").is_some();
-    assert!(is_there());
-    let delete = async |of: &Target| {
-        let propagation = Some(crate::registry::Propagation::Background);
-        let options = crate::registry::DeleteOptions { propagation, ..Default::default() };
-        fixture.registry.delete(&crate::registry::testing::cx(), of, &options).await.unwrap();
+    let exists = || fixture.cache.get(job.kind, Some("default"), "migrate").is_some();
+    assert!(exists());
+    let delete = async |object: &Target| {
+        let propagation = Some(xebec_apiserver::registry::Propagation::Background);
+        let options = xebec_apiserver::registry::DeleteOptions { propagation, ..Default::default() };
+        fixture.registry.delete(&xebec_apiserver::testing::cx(), object, &options).await.unwrap();
     };
     delete(&job).await;
     delete(&target("configmaps", Some("default"), "a")).await;
-    master.turn().await;
-    assert!(config_map(&fixture, "a").is_some() && !is_there());
-    fs::write(&file, WORK.replace("migrate:1", "migrate:two")).unwrap();
-    master.turn().await;
-    assert!(is_there(), "the file has changed");
+    master.reconcile().await;
+    assert!(config_map(&fixture, "a").is_some() && !exists());
+    fs::write(&file, JOB_MANIFEST.replace("migrate:1", "migrate:two")).unwrap();
+    master.reconcile().await;
+    assert!(exists(), "the file has changed");
     fs::remove_file(&file).unwrap();
-    master.turn().await;
-    assert!(!is_there(), "and nothing waits for whoever would let its pods stay");
+    master.reconcile().await;
+    assert!(!exists(), "the Job is deleted without waiting for an orphan finalizer");
 }
 
 #[tokio::test]
@@ -179,62 +184,62 @@ async fn a_file_that_is_renamed_keeps_its_objects() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     master.write("b.yaml", &[("a", "one")]);
-    master.turn().await;
+    master.reconcile().await;
     let uid = || config_map(&fixture, "a").unwrap()["metadata"]["uid"].clone();
     let before = uid();
     for (from, to) in [("b.yaml", "a.yaml"), ("a.yaml", "c.yaml")] {
         fs::rename(master.root().join(from), master.root().join(to)).unwrap();
-        master.turn().await;
+        master.reconcile().await;
         assert_eq!(uid(), before, "{to}");
     }
     assert_eq!(records(&fixture.cache).len(), 1);
 }
 
 #[tokio::test]
-async fn a_bad_file_stops_no_other_and_is_told() {
+async fn invalid_file_is_reported_and_does_not_block_others() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     fs::write(master.root().join("bad.yaml"), "kind: [").unwrap();
     master.write("mixed.yaml", &[("Not_A_Name", "one"), ("good", "one")]);
-    master.turn().await;
-    assert_eq!(says(&fixture, "good").as_deref(), Some("one"));
-    assert_eq!(problems(&fixture).len(), 1, "an object may still wait for another one");
-    master.turn().await;
-    let told = problems(&fixture);
-    assert!(told[1].0 == "mixed.yaml" && told[1].1.starts_with("ConfigMap Not_A_Name: "), "{told:?}");
+    master.reconcile().await;
+    assert_eq!(text_of(&fixture, "good").as_deref(), Some("one"));
+    assert_eq!(problems(&fixture).len(), 1, "the first failure of an object is not reported yet");
+    master.reconcile().await;
+    let reported = problems(&fixture);
+    assert!(reported[1].0 == "mixed.yaml" && reported[1].1.starts_with("ConfigMap Not_A_Name: "), "{reported:?}");
     let cache = &fixture.cache;
     let events = cache.wait_until(|| cache.list(&EVENT, Some(record::NAMESPACE)).len() == 2);
     tokio::time::timeout(Duration::from_secs(10), events).await.unwrap();
-    master.write("bad.yaml", &[("mended", "one")]);
+    master.write("bad.yaml", &[("repaired", "one")]);
     master.write("mixed.yaml", &[("good", "one")]);
-    master.turn().await;
-    assert_eq!((problems(&fixture), says(&fixture, "mended").as_deref()), (Vec::new(), Some("one")));
+    master.reconcile().await;
+    assert_eq!((problems(&fixture), text_of(&fixture, "repaired").as_deref()), (Vec::new(), Some("one")));
 }
 
 #[tokio::test]
-async fn without_its_disk_or_with_a_skip_file_nothing_goes() {
+async fn nothing_is_deleted_for_unmounted_disk_or_skipped_file() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     master.write("web.yaml", &[("a", "one")]);
-    master.turn().await;
-    let (root, disk) = (master.root().to_owned(), master.place.path().join("disk"));
+    master.reconcile().await;
+    let (root, disk) = (master.root().to_owned(), master.temp.path().join("disk"));
     fs::rename(&root, &disk).unwrap();
     fs::create_dir(&root).unwrap();
-    master.turn().await;
-    assert_eq!(says(&fixture, "a").as_deref(), Some("one"));
+    master.reconcile().await;
+    assert_eq!(text_of(&fixture, "a").as_deref(), Some("one"));
     assert!(problems(&fixture)[0].1.contains("is a disk not mounted?"), "{:?}", problems(&fixture));
     fs::remove_dir(&root).unwrap();
     fs::rename(&disk, &root).unwrap();
-    master.turn().await;
+    master.reconcile().await;
     assert!(problems(&fixture).is_empty());
 
     fs::write(root.join("web.yaml.skip"), "").unwrap();
     fs::remove_file(root.join("web.yaml")).unwrap();
-    master.turn().await;
-    assert_eq!(says(&fixture, "a").as_deref(), Some("one"));
+    master.reconcile().await;
+    assert_eq!(text_of(&fixture, "a").as_deref(), Some("one"));
     fs::remove_file(root.join("web.yaml.skip")).unwrap();
-    master.turn().await;
-    assert_eq!(says(&fixture, "a"), None);
+    master.reconcile().await;
+    assert_eq!(text_of(&fixture, "a"), None);
 }
 
 #[tokio::test]
@@ -244,17 +249,17 @@ async fn two_masters_do_not_fight_over_an_object() {
     first.write("web.yaml", &[("a", "first")]);
     second.write("web.yaml", &[("a", "second")]);
     for _ in 0..2 {
-        first.turn().await;
-        second.turn().await;
+        first.reconcile().await;
+        second.reconcile().await;
     }
-    assert_eq!(says(&fixture, "a").as_deref(), Some("first"));
-    let told = "ConfigMap a: m1/web.yaml has it; leave it in one of both".to_owned();
-    assert_eq!(problems(&fixture), [("web.yaml".to_owned(), told)]);
+    assert_eq!(text_of(&fixture, "a").as_deref(), Some("first"));
+    let reported = "ConfigMap a: already managed by m1/web.yaml; remove it from one of the two files".to_owned();
+    assert_eq!(problems(&fixture), [("web.yaml".to_owned(), reported)]);
     let uid = config_map(&fixture, "a").unwrap()["metadata"]["uid"].clone();
     fs::remove_file(first.root().join("web.yaml")).unwrap();
-    first.turn().await;
-    second.turn().await;
-    assert_eq!(says(&fixture, "a").as_deref(), Some("second"));
+    first.reconcile().await;
+    second.reconcile().await;
+    assert_eq!(text_of(&fixture, "a").as_deref(), Some("second"));
     assert_eq!((config_map(&fixture, "a").unwrap()["metadata"]["uid"].clone(), problems(&fixture)), (uid, Vec::new()));
 }
 
@@ -263,23 +268,24 @@ async fn an_empty_or_truncated_file_changes_and_deletes_nothing() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     let file = master.root().join("web.yaml");
-    let whole = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  text: complete\n---\n\
+    let complete = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  text: complete\n---\n\
                  apiVersion: v1\nkind: ConfigMap\nmetadata: {name: b}\n";
-    fs::write(&file, whole).unwrap();
-    master.turn().await;
-    let cut = &whole[..whole.find("lete").unwrap()];
+    fs::write(&file, complete).unwrap();
+    master.reconcile().await;
+    let truncated = &complete[..complete.find("lete").unwrap()];
     let empty_list = "{\"apiVersion\": \"v1\", \"kind\": \"List\", \"items\": []}\n";
-    let empty = ["", "\n", "---\n# Source: db/templates/all.yaml\n", empty_list].map(|text| (text, incomplete::EMPTY));
-    for (text, problem) in empty.into_iter().chain([(cut, incomplete::CUT_OFF)]) {
+    let empty =
+        ["", "\n", "---\n# Source: db/templates/all.yaml\n", empty_list].map(|text| (text, incomplete::EMPTY_MESSAGE));
+    for (text, problem) in empty.into_iter().chain([(truncated, incomplete::TRUNCATED_MESSAGE)]) {
         fs::write(&file, text).unwrap();
-        master.turn().await;
-        assert_eq!(says(&fixture, "a").as_deref(), Some("complete"), "{text:?}");
+        master.reconcile().await;
+        assert_eq!(text_of(&fixture, "a").as_deref(), Some("complete"), "{text:?}");
         assert!(config_map(&fixture, "b").is_some(), "{text:?}");
         assert_eq!(problems(&fixture), [("web.yaml".to_owned(), problem.to_owned())], "{text:?}");
     }
-    fs::write(&file, format!("{cut}\n")).unwrap();
-    master.turn().await;
-    assert_eq!((says(&fixture, "a").as_deref(), config_map(&fixture, "b")), (Some("comp"), None));
+    fs::write(&file, format!("{truncated}\n")).unwrap();
+    master.reconcile().await;
+    assert_eq!((text_of(&fixture, "a").as_deref(), config_map(&fixture, "b")), (Some("comp"), None));
     assert!(problems(&fixture).is_empty());
 }
 
@@ -288,19 +294,19 @@ async fn a_file_is_not_applied_while_its_writer_has_it_open() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     master.write("web.yaml", &[("a", "one"), ("b", "one")]);
-    master.turn().await;
+    master.reconcile().await;
     let path = master.root().join("web.yaml");
     let (_reader, writer) = (fs::File::open(&path).unwrap(), fs::File::create(&path).unwrap());
     master.write("web.yaml", &[("a", "two")]);
-    master.turn().await;
-    assert_eq!([says(&fixture, "a"), says(&fixture, "b")], [Some("one".to_owned()), Some("one".to_owned())]);
-    assert!(problems(&fixture)[0].1.contains("is writing it"), "{:?}", problems(&fixture));
+    master.reconcile().await;
+    assert_eq!([text_of(&fixture, "a"), text_of(&fixture, "b")], [Some("one".to_owned()), Some("one".to_owned())]);
+    assert!(problems(&fixture)[0].1.contains("is writing the file"), "{:?}", problems(&fixture));
     drop(writer);
-    master.turn().await;
-    assert_eq!([says(&fixture, "a"), says(&fixture, "b")], [Some("two".to_owned()), None]);
+    master.reconcile().await;
+    assert_eq!([text_of(&fixture, "a"), text_of(&fixture, "b")], [Some("two".to_owned()), None]);
 }
 
-const DATA: &str = "
+const DATA_MANIFEST: &str = "
 {apiVersion: v1, kind: Namespace, metadata: {name: shop}}
 ---
 {apiVersion: v1, kind: Namespace, metadata: {name: scratch, annotations: {xebec.dev/prune: 'true'}}}
@@ -330,23 +336,23 @@ async fn objects_that_hold_data_are_deleted_only_if_they_opt_in() {
     let fixture = cluster().await;
     let mut master = Master::new(&fixture, "m1");
     let file = master.root().join("db.yaml");
-    fs::write(&file, DATA).unwrap();
-    master.turn().await;
+    fs::write(&file, DATA_MANIFEST).unwrap();
+    master.reconcile().await;
     let names = records(&fixture.cache).remove(0).1.objects;
-    let staying = || {
-        let stays = |name: &&name::Name| {
+    let remaining = || {
+        let remains = |name: &&name::ObjectName| {
             let target = name.target(&fixture.cache.catalogue()).unwrap();
             let live = fixture.cache.get(target.kind, target.namespace.as_deref(), &target.name);
             live.is_some_and(|live| live.object.meta().deletion_timestamp.is_none())
         };
-        names.iter().filter(stays).map(ToString::to_string).collect::<Vec<_>>()
+        names.iter().filter(remains).map(ToString::to_string).collect::<Vec<_>>()
     };
-    let mut expected = staying();
+    let mut expected = remaining();
     assert_eq!(expected.len(), 5, "{expected:?}");
     fs::remove_file(&file).unwrap();
-    master.turn().await;
+    master.reconcile().await;
     expected.retain(|name| name != "namespaces/scratch");
-    assert_eq!((staying(), records(&fixture.cache)), (expected, Vec::new()));
+    assert_eq!((remaining(), records(&fixture.cache)), (expected, Vec::new()));
     let cache = &fixture.cache;
     let events = cache.wait_until(|| cache.list(&EVENT, Some(record::NAMESPACE)).len() == 4);
     tokio::time::timeout(Duration::from_secs(10), events).await.unwrap();

@@ -1,6 +1,6 @@
-//! A master's certificates and keys, in use and on disk (`<data_dir>/pki`, mode 0700, files 0600).
+//! A master's certificates and keys, in memory and on disk (`<data_dir>/pki`, mode 0700, files 0600).
 //!
-//! A master holds the keys of all four authorities, so each can admit joiners, and renews its own certificates itself.
+//! Every master holds the keys of all four CAs, so each can admit joining nodes and renew its own certificates.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,121 +8,118 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use rustls::ServerConfig;
 use tokio::sync::watch;
-use xebec_proto::join::{self, Joined, KeyedChain};
+pub use xebec_apiserver::aggregation::identity::FRONT_PROXY;
+use xebec_apiserver::authn::service_account::TokenKeys;
+use xebec_apiserver::authn::user::MASTERS;
+use xebec_apiserver::encryption::Keyring;
+use xebec_proto::join::{self, ChainAndKey, JoinCredentials};
 use xebec_proto::tls;
 use xebec_proto::v1::Role;
 use xebec_proto::validity::Validity;
 
-use super::authorities::{Authorities, PURPOSES};
+use super::ca_set::{CaSet, PURPOSES};
 use super::leaf::{Leaf, Purpose};
-use super::rotating::Rotating;
-use super::{Authority, PkiError, files, kubeconfig, renewal, secrets_keys, tls as own_tls};
-use crate::authn::service_account::TokenKeys;
-use crate::authn::user::MASTERS;
-use crate::encryption::Keyring;
+use super::rotating::ReloadableCert;
+use super::{Ca, PkiError, files, kubeconfig, renewal, secrets_keys, tls as own_tls};
 
-/// The admin of a new cluster.
+/// User name of a new cluster's administrator.
 const ADMIN: &str = "kubernetes-admin";
 /// Name of the admin's kubeconfig in the data directory.
 pub const KUBECONFIG: &str = "admin.kubeconfig";
 
-/// Whom a master is to servers of aggregated APIs, who believe it what it says of its callers.
-pub const FRONT_PROXY: &str = "front-proxy-client";
-
-/// Whom a master's own certificates name.
+/// The names in a master's own certificates.
 #[derive(Clone, Debug)]
 pub struct MasterNames {
-    /// The master's name.
     pub name: String,
-    /// Where the API is reached: IP addresses and DNS names.
+    /// IP addresses and DNS names of the API.
     pub serving: Vec<String>,
-    /// Where its Raft is reached.
+    /// IP addresses and DNS names of the Raft port.
     pub peer: Vec<String>,
-    /// Which member of the store it is.
+    /// The master's member id in the store.
     pub member: u64,
 }
 
 /// A master's certificates.
 pub struct Pki {
     pub(super) directory: PathBuf,
-    /// With their keys.
-    authorities: watch::Sender<Arc<Authorities>>,
-    /// For the API's listener: whom it believes depends on them.
+    /// The CAs, including their keys.
+    cas: watch::Sender<Arc<CaSet>>,
+    /// TLS configuration of the API listener, whose trusted client CAs change with them.
     api: watch::Sender<Arc<ServerConfig>>,
-    /// The keys of ServiceAccount tokens as they were loaded.
+    /// The ServiceAccount token keys at the time of loading.
     #[deprecated(note = "a rotation replaces the keys; use `Pki::token_keys`")]
     pub service_account_key: String,
-    /// What Secrets are encrypted with; the same on all masters.
+    /// The Secrets encryption keys, which are the same on all masters.
     pub secrets_keys: Arc<Keyring>,
-    /// Shown by the API.
-    pub serving: Arc<Rotating>,
-    /// This master as a caller of another.
-    pub client: Arc<Rotating>,
-    /// This master as a Raft peer.
-    pub peer: Arc<Rotating>,
-    /// This master as a client of servers of aggregated APIs.
-    pub front_proxy: Arc<Rotating>,
+    /// The API server certificate.
+    pub serving: Arc<ReloadableCert>,
+    /// The client certificate for requests to other masters.
+    pub client: Arc<ReloadableCert>,
+    /// The Raft peer certificate.
+    pub peer: Arc<ReloadableCert>,
+    /// The client certificate for aggregated API servers.
+    pub front_proxy: Arc<ReloadableCert>,
 }
 
 impl Pki {
-    /// For the first master of a new cluster: authorities, and certificates of its own.
+    /// Generates the CAs and its own certificates for the first master of a new cluster.
     pub fn create(data_dir: &Path, cluster_id: &str, names: &MasterNames, now: Timestamp) -> Result<Self, PkiError> {
-        let authorities = Authorities::create(cluster_id, now)?;
-        let directory = store_authorities(data_dir, &authorities)?;
-        secrets_keys::write(&directory, &secrets_keys::first(&authorities.token_keys.to_pem())?)?;
+        let cas = CaSet::create(cluster_id, now)?;
+        let directory = store_cas(data_dir, &cas)?;
+        secrets_keys::write(&directory, &secrets_keys::first_key(&cas.token_keys.to_pem())?)?;
         for purpose in PURPOSES {
-            let keyed = authorities.of(purpose).issue(&own_leaf(names, purpose), now)?;
+            let keyed = cas.for_purpose(purpose).issue(&own_leaf(names, purpose), now)?;
             write_keyed(&directory, purpose, &keyed)?;
         }
         Self::load(data_dir)
     }
 
-    /// For a master that has joined: what it was given.
-    pub fn adopt(data_dir: &Path, joined: &Joined, now: Timestamp) -> Result<Self, PkiError> {
-        let given = &joined.response;
-        let authorities = Authorities {
-            serving: Authority::from_pem(&given.serving_ca, &given.serving_ca_key)?,
-            client: Authority::from_pem(&given.client_ca, &given.client_ca_key)?,
-            peer: Authority::from_pem(&given.peer_ca, &given.peer_ca_key)?,
-            front_proxy: Authority::from_pem(&given.front_proxy_ca, &given.front_proxy_ca_key)?,
-            token_keys: TokenKeys::from_pem(&given.service_account_key).map_err(|_| PkiError::TokenKey)?,
+    /// Stores the CAs and certificates that a master received when it joined.
+    pub fn adopt(data_dir: &Path, joined: &JoinCredentials, now: Timestamp) -> Result<Self, PkiError> {
+        let response = &joined.response;
+        let cas = CaSet {
+            serving: Ca::from_pem(&response.serving_ca, &response.serving_ca_key)?,
+            client: Ca::from_pem(&response.client_ca, &response.client_ca_key)?,
+            peer: Ca::from_pem(&response.peer_ca, &response.peer_ca_key)?,
+            front_proxy: Ca::from_pem(&response.front_proxy_ca, &response.front_proxy_ca_key)?,
+            token_keys: TokenKeys::from_pem(&response.service_account_key).map_err(|_| PkiError::TokenKey)?,
         };
-        let directory = store_authorities(data_dir, &authorities)?;
+        let directory = store_cas(data_dir, &cas)?;
         write_keyed(&directory, Purpose::Client, &joined.client)?;
-        write_keyed(&directory, Purpose::Serving, joined.serving.as_ref().unwrap_or(&KeyedChain::default()))?;
-        write_keyed(&directory, Purpose::Peer, joined.peer.as_ref().unwrap_or(&KeyedChain::default()))?;
-        let front_proxy = authorities.front_proxy.issue(&front_proxy_leaf(), now)?;
+        write_keyed(&directory, Purpose::Serving, joined.serving.as_ref().unwrap_or(&ChainAndKey::default()))?;
+        write_keyed(&directory, Purpose::Peer, joined.peer.as_ref().unwrap_or(&ChainAndKey::default()))?;
+        let front_proxy = cas.front_proxy.issue(&front_proxy_leaf(), now)?;
         write_keyed(&directory, Purpose::FrontProxy, &front_proxy)?;
         Self::load(data_dir)
     }
 
-    /// For a master of a restored cluster: the authorities in `source`, and certificates of its own by them.
-    pub fn take_over(data_dir: &Path, source: &Path, names: &MasterNames, now: Timestamp) -> Result<(), PkiError> {
-        let authorities = Authorities::load(source)?;
-        let directory = store_authorities(data_dir, &authorities)?;
-        if let Some(next) = Authorities::load_next(source)? {
+    /// For a master of a restored cluster: copies the CAs from `source` and issues its own certificates with them.
+    pub fn restore_from(data_dir: &Path, source: &Path, names: &MasterNames, now: Timestamp) -> Result<(), PkiError> {
+        let cas = CaSet::load(source)?;
+        let directory = store_cas(data_dir, &cas)?;
+        if let Some(next) = CaSet::load_next(source)? {
             next.store_next(&directory)?;
         }
         for key in secrets_keys::load(source)?.all() {
             secrets_keys::write(&directory, &key)?;
         }
         for purpose in PURPOSES {
-            let keyed = authorities.of(purpose).issue(&own_leaf(names, purpose), now)?;
+            let keyed = cas.for_purpose(purpose).issue(&own_leaf(names, purpose), now)?;
             write_keyed(&directory, purpose, &keyed)?;
         }
         Ok(())
     }
 
-    /// What an earlier run has left.
-    #[expect(deprecated, reason = "the field is filled for those who still read it")]
+    /// Loads the files of an earlier run.
+    #[expect(deprecated, reason = "the field is set for callers that still read it")]
     pub fn load(data_dir: &Path) -> Result<Self, PkiError> {
         let directory = data_dir.join("pki");
-        let rotating = |purpose| Rotating::new(&read_keyed(&directory, purpose)?);
-        let (authorities, serving) = (Authorities::load(&directory)?, rotating(Purpose::Serving)?);
+        let rotating = |purpose| ReloadableCert::new(&read_keyed(&directory, purpose)?);
+        let (cas, serving) = (CaSet::load(&directory)?, rotating(Purpose::Serving)?);
         Ok(Self {
-            api: watch::Sender::new(own_tls::api_server(&authorities.client, serving.clone())?),
-            service_account_key: authorities.token_keys.to_pem(),
-            authorities: watch::Sender::new(Arc::new(authorities)),
+            api: watch::Sender::new(own_tls::api_server(&cas.client, serving.clone())?),
+            service_account_key: cas.token_keys.to_pem(),
+            cas: watch::Sender::new(Arc::new(cas)),
             secrets_keys: Arc::new(secrets_keys::load(&directory)?),
             serving,
             client: rotating(Purpose::Client)?,
@@ -132,42 +129,42 @@ impl Pki {
         })
     }
 
-    /// The authorities that sign now, with their keys, and whom this master trusts beside them.
-    pub fn authorities(&self) -> Arc<Authorities> {
-        self.authorities.borrow().clone()
+    /// Returns the current signing CAs with their keys, and the other CAs that this master trusts.
+    pub fn cas(&self) -> Arc<CaSet> {
+        self.cas.borrow().clone()
     }
 
-    /// The keys that sign and verify ServiceAccount tokens now.
+    /// Returns the current keys for signing and verifying ServiceAccount tokens.
     pub fn token_keys(&self) -> TokenKeys {
-        self.authorities.borrow().token_keys.clone()
+        self.cas.borrow().token_keys.clone()
     }
 
-    /// The authorities for handshakes, each of which takes the newest.
-    pub(super) fn authorities_in_use(&self) -> watch::Receiver<Arc<Authorities>> {
-        self.authorities.subscribe()
+    /// Watches the CAs, so that each TLS handshake uses the latest.
+    pub(super) fn watch_cas(&self) -> watch::Receiver<Arc<CaSet>> {
+        self.cas.subscribe()
     }
 
-    /// How the API's listener shakes hands, as it changes.
+    /// Watches the TLS configuration of the API listener.
     pub fn api_server(&self) -> watch::Receiver<Arc<ServerConfig>> {
         self.api.subscribe()
     }
 
-    /// From now on, these.
-    pub(super) fn put_to_use(&self, authorities: Authorities) -> Result<(), PkiError> {
-        let api = own_tls::api_server(&authorities.client, self.serving.clone())?;
-        self.authorities.send_replace(Arc::new(authorities));
+    /// Switches to these CAs.
+    pub(super) fn activate_cas(&self, cas: CaSet) -> Result<(), PkiError> {
+        let api = own_tls::api_server(&cas.client, self.serving.clone())?;
+        self.cas.send_replace(Arc::new(cas));
         self.api.send_replace(api);
         Ok(())
     }
 
-    /// Issues anew what has aged, lacks a name, is for another member, or is by an authority that does not sign any more, on disk and in
-    /// use. How many were renewed.
+    /// Reissues, on disk and in memory, each certificate that is due for renewal, lacks a name, is for another member,
+    /// or was signed by a CA that no longer signs. Returns how many were renewed.
     pub fn renew(&self, names: &MasterNames, now: Timestamp) -> Result<usize, PkiError> {
-        let (authorities, mut renewed) = (self.authorities(), 0);
+        let (cas, mut renewed) = (self.cas(), 0);
         for purpose in PURPOSES {
             let current = read_keyed(&self.directory, purpose)?;
             let chain = tls::certificates(current.chain.as_bytes()).map_err(PkiError::pem("own certificate"))?;
-            let is_signed = chain.last() == Some(authorities.of(purpose).certificate());
+            let is_signed = chain.last() == Some(cas.for_purpose(purpose).certificate());
             if !is_signed || renewal::is_due(&chain[0], &own_leaf(names, purpose), now)? {
                 self.issue(names, purpose, now)?;
                 renewed += 1;
@@ -176,9 +173,9 @@ impl Pki {
         Ok(renewed)
     }
 
-    /// Issues one anew, on disk and in use, however young it is.
+    /// Reissues one certificate, on disk and in memory, regardless of its age.
     pub(super) fn issue(&self, names: &MasterNames, purpose: Purpose, now: Timestamp) -> Result<(), PkiError> {
-        let keyed = self.authorities().of(purpose).issue(&own_leaf(names, purpose), now)?;
+        let keyed = self.cas().for_purpose(purpose).issue(&own_leaf(names, purpose), now)?;
         write_keyed(&self.directory, purpose, &keyed)?;
         self.rotating(purpose).replace(&keyed)
     }
@@ -192,27 +189,27 @@ impl Pki {
             member: None,
             purpose: Purpose::Client,
         };
-        let authorities = self.authorities();
-        let admin = authorities.client.issue(&leaf, now)?;
+        let cas = self.cas();
+        let admin = cas.client.issue(&leaf, now)?;
         let path = data_dir.join(KUBECONFIG);
-        files::write(&path, kubeconfig::render(server, &authorities.serving.bundle(), &admin).as_bytes())?;
+        files::write(&path, kubeconfig::render(server, &cas.serving.bundle(), &admin).as_bytes())?;
         Ok(path)
     }
 
-    /// Writes it anew when a third of its certificate's life is left, or the authorities have changed, unless somebody has taken it away.
-    /// Whether it did.
+    /// Rewrites the admin's kubeconfig if a third of its certificate's lifetime remains or the CAs have changed, unless
+    /// the file was removed. Returns whether it was rewritten.
     pub fn renew_kubeconfig(&self, data_dir: &Path, server: &str, now: Timestamp) -> Result<bool, PkiError> {
         let Ok(text) = files::read(&data_dir.join(KUBECONFIG)) else { return Ok(false) };
         let validity = kubeconfig::certificate(&text).and_then(|certificate| Validity::of(&certificate).ok());
-        let is_aged = validity.is_none_or(|validity| validity.until_due(now.as_second()).is_zero());
-        let is_due = is_aged || !kubeconfig::is_by(&text, &self.authorities());
+        let is_aged = validity.is_none_or(|validity| validity.time_until_renewal(now.as_second()).is_zero());
+        let is_due = is_aged || !kubeconfig::matches_cas(&text, &self.cas());
         if is_due {
             self.write_kubeconfig(data_dir, server, now)?;
         }
         Ok(is_due)
     }
 
-    pub(super) fn rotating(&self, purpose: Purpose) -> &Rotating {
+    pub(super) fn rotating(&self, purpose: Purpose) -> &ReloadableCert {
         match purpose {
             Purpose::Serving => &self.serving,
             Purpose::Client => &self.client,
@@ -248,23 +245,26 @@ fn own_leaf(names: &MasterNames, purpose: Purpose) -> Leaf {
     }
 }
 
-fn store_authorities(data_dir: &Path, authorities: &Authorities) -> Result<PathBuf, PkiError> {
+fn store_cas(data_dir: &Path, cas: &CaSet) -> Result<PathBuf, PkiError> {
     let directory = data_dir.join("pki");
     files::create_directory(&directory)?;
-    // A master that was removed may have some from then.
-    Authorities::remove_next(&directory)?;
-    authorities.store(&directory)?;
+    // A master that was removed during a rotation may still have next CAs.
+    CaSet::remove_next(&directory)?;
+    cas.store(&directory)?;
     Ok(directory)
 }
 
-/// Chain and key stand in one file, so that no crash can leave one without the other.
-fn write_keyed(directory: &Path, purpose: Purpose, keyed: &KeyedChain) -> Result<(), PkiError> {
-    files::write(&directory.join(format!("{}.pem", purpose.word())), format!("{}{}", keyed.key, keyed.chain).as_bytes())
+/// Chain and key share one file, so that a crash cannot leave one without the other.
+fn write_keyed(directory: &Path, purpose: Purpose, keyed: &ChainAndKey) -> Result<(), PkiError> {
+    files::write(
+        &directory.join(format!("{}.pem", purpose.as_str())),
+        format!("{}{}", keyed.key, keyed.chain).as_bytes(),
+    )
 }
 
-fn read_keyed(directory: &Path, purpose: Purpose) -> Result<KeyedChain, PkiError> {
-    let text = files::read(&directory.join(format!("{}.pem", purpose.word())))?;
-    Ok(KeyedChain { chain: text.clone(), key: text })
+fn read_keyed(directory: &Path, purpose: Purpose) -> Result<ChainAndKey, PkiError> {
+    let text = files::read(&directory.join(format!("{}.pem", purpose.as_str())))?;
+    Ok(ChainAndKey { chain: text.clone(), key: text })
 }
 
 #[cfg(test)]
@@ -277,13 +277,13 @@ mod tests {
     }
 
     #[test]
-    fn a_master_finds_its_authorities_again_and_renews_its_own() {
+    fn master_reloads_its_cas_and_renews_its_certificates() {
         let now = Timestamp::now();
         let dir = tempfile::tempdir().unwrap();
         let created = Pki::create(dir.path(), "c1", &names(&["m1"]), now).unwrap();
         let loaded = Pki::load(dir.path()).unwrap();
-        assert_eq!(created.authorities().id(), loaded.authorities().id());
-        assert_ne!(loaded.authorities().serving.hash(), loaded.authorities().client.hash());
+        assert_eq!(created.cas().id(), loaded.cas().id());
+        assert_ne!(loaded.cas().serving.hash(), loaded.cas().client.hash());
         assert_eq!(loaded.renew(&names(&["m1"]), now).unwrap(), 0);
         assert_eq!(loaded.renew(&names(&["m1", "vip.example"]), now).unwrap(), 1);
         let later = now + jiff::SignedDuration::from_hours(300 * 24);
@@ -291,12 +291,12 @@ mod tests {
     }
 
     #[test]
-    fn authorities_are_taken_over_with_certificates_of_ones_own() {
+    fn restored_master_reuses_cas_and_issues_its_own_certificates() {
         let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let created = Pki::create(old.path(), "c1", &names(&["m1"]), Timestamp::now()).unwrap();
-        Pki::take_over(new.path(), &old.path().join("pki"), &names(&["m9"]), Timestamp::now()).unwrap();
+        Pki::restore_from(new.path(), &old.path().join("pki"), &names(&["m9"]), Timestamp::now()).unwrap();
         let loaded = Pki::load(new.path()).unwrap();
-        assert_eq!(created.authorities().peer.hash(), loaded.authorities().peer.hash());
+        assert_eq!(created.cas().peer.hash(), loaded.cas().peer.hash());
         assert_eq!(loaded.renew(&names(&["m9"]), Timestamp::now()).unwrap(), 0);
         assert_eq!(created.token_keys(), loaded.token_keys());
         assert_eq!(created.secrets_keys.all(), loaded.secrets_keys.all());
@@ -310,19 +310,19 @@ mod tests {
         let text = files::read(&path).unwrap();
         assert!(text.contains("server: https://10.0.0.1:6443"));
         let leaf = kubeconfig::certificate(&text).unwrap();
-        let user = crate::authn::certificate::ClientCertificate::read(&leaf).unwrap().user;
+        let user = xebec_apiserver::authn::certificate::ClientCertificate::read(&leaf).unwrap().user;
         assert_eq!((user.name.as_str(), user.in_group(MASTERS)), (ADMIN, true));
     }
 
     #[test]
-    fn the_admins_kubeconfig_is_made_anew_before_it_ends() {
+    fn admin_kubeconfig_is_renewed_before_it_expires() {
         let (now, dir) = (Timestamp::now(), tempfile::tempdir().unwrap());
         let pki = Pki::create(dir.path(), "c1", &names(&["m1"]), now).unwrap();
         let renew = |days: i64| {
             let now = now + jiff::SignedDuration::from_hours(24 * days);
             pki.renew_kubeconfig(dir.path(), "https://10.0.0.1:6443", now).unwrap()
         };
-        assert!(!renew(0), "there is none");
+        assert!(!renew(0), "there is no kubeconfig yet");
         pki.write_kubeconfig(dir.path(), "https://10.0.0.1:6443", now).unwrap();
         assert_eq!([renew(1), renew(250), renew(251)], [false, true, false]);
     }

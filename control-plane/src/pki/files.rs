@@ -1,4 +1,4 @@
-//! Files that hold secrets: mode 0600 from their first byte, replaced in one step, durable when the call returns.
+//! Files that hold secrets: created with mode 0600, replaced atomically, and durable when the call returns.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -7,23 +7,22 @@ use std::path::Path;
 
 use super::PkiError;
 
-/// Creates a directory, and its parents, that only we may enter.
+/// Creates a directory and its parents with mode 0700.
 pub fn create_directory(path: &Path) -> Result<(), PkiError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     created.map_err(|source| PkiError::File { operation: "create", path: path.to_owned(), source })
 }
 
-/// Writes a file of mode 0600: a temporary one beside it, synced, renamed over it.
+/// Writes a file with mode 0600, by syncing a temporary file and renaming it.
 pub fn write(path: &Path, content: &[u8]) -> Result<(), PkiError> {
     replace(path, content).map_err(|source| PkiError::File { operation: "write", path: path.to_owned(), source })
 }
 
-/// Reads a text.
 pub fn read(path: &Path) -> Result<String, PkiError> {
     fs::read_to_string(path).map_err(|source| PkiError::File { operation: "read", path: path.to_owned(), source })
 }
 
-/// Removes a file, if it is there.
+/// Removes a file if it exists.
 pub fn remove(path: &Path) -> Result<(), PkiError> {
     match fs::remove_file(path) {
         Err(source) if source.kind() != io::ErrorKind::NotFound => {
@@ -53,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_for_their_owner_only_and_replaced_whole() {
+    fn files_are_owner_only_and_replaced_atomically() {
         let root = tempfile::tempdir().unwrap();
         let directory = root.path().join("a/pki");
         create_directory(&directory).unwrap();

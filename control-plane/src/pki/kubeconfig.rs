@@ -1,16 +1,17 @@
-//! The admin's kubeconfig, certificates inside: writing one, and finding the user's certificate in it again.
+//! Renders the admin's kubeconfig with embedded certificates, and reads the user's certificate back from it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::CertificateDer;
-use xebec_proto::join::KeyedChain;
+use xebec_proto::join::ChainAndKey;
 use xebec_proto::tls;
 
-use super::Authorities;
+use super::CaSet;
+pub use crate::compat::deprecated_pki_kubeconfig_aliases::*;
 
-/// A kubeconfig of one cluster, one user and one context, all of them current.
-pub fn render(server: &str, serving_ca: &str, user: &KeyedChain) -> String {
-    let (authority, certificate, key) = (encode(serving_ca), encode(&user.chain), encode(&user.key));
+/// Renders a kubeconfig with one cluster, one user and one context, which is the current one.
+pub fn render(server: &str, serving_ca: &str, user: &ChainAndKey) -> String {
+    let (ca, certificate, key) = (encode(serving_ca), encode(&user.chain), encode(&user.key));
     format!(
         "apiVersion: v1
 kind: Config
@@ -18,7 +19,7 @@ clusters:
 - name: xebec
   cluster:
     server: {server}
-    certificate-authority-data: {authority}
+    certificate-authority-data: {ca}
 users:
 - name: xebec-admin
   user:
@@ -34,16 +35,16 @@ current-context: xebec
     )
 }
 
-/// The certificate of the user in a kubeconfig that [`render`] made.
+/// Returns the user's certificate from a kubeconfig produced by [`render`].
 pub fn certificate(text: &str) -> Option<CertificateDer<'static>> {
     tls::certificates(&value(text, "client-certificate-data: ")?).ok()?.into_iter().next()
 }
 
-/// Whether a kubeconfig that [`render`] made trusts these authorities, and its user's certificate is by the one that signs now.
-pub fn is_by(text: &str, authorities: &Authorities) -> bool {
-    let trusted = format!("certificate-authority-data: {}", encode(&authorities.serving.bundle()));
-    let signer = value(text, "client-certificate-data: ").and_then(|chain| tls::signer_of(&chain).ok());
-    text.lines().any(|line| line.trim() == trusted) && signer == Some(authorities.client.hash())
+/// Whether a kubeconfig produced by [`render`] trusts these CAs and has a user certificate from the current signing CA.
+pub fn matches_cas(text: &str, cas: &CaSet) -> bool {
+    let trusted = format!("certificate-authority-data: {}", encode(&cas.serving.bundle()));
+    let signer = value(text, "client-certificate-data: ").and_then(|chain| tls::issuer_fingerprint(&chain).ok());
+    text.lines().any(|line| line.trim() == trusted) && signer == Some(cas.client.hash())
 }
 
 fn value(text: &str, key: &str) -> Option<Vec<u8>> {

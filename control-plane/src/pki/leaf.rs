@@ -1,4 +1,4 @@
-//! What a certificate is to say: whose it is, where it is valid, what for.
+//! The contents of a leaf certificate: subject, alternative names and purpose.
 
 use std::net::IpAddr;
 
@@ -6,28 +6,29 @@ use jiff::{SignedDuration, Timestamp};
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
 
 use super::PkiError;
+pub use crate::compat::deprecated_pki_leaf_aliases::*;
 
-/// How long a certificate lives.
-pub const LEAF_LIFE: SignedDuration = SignedDuration::from_hours(365 * 24);
-/// Clocks of joiners may be behind ours by this much.
+/// Validity period of a leaf certificate.
+pub const LEAF_LIFETIME: SignedDuration = SignedDuration::from_hours(365 * 24);
+/// Certificates are backdated to tolerate joining nodes whose clocks are behind by this much.
 const BACKDATED: SignedDuration = SignedDuration::from_hours(1);
 
 /// Which end of a connection a certificate is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// A caller of the API.
+    /// A client of the API.
     Client,
-    /// The API itself.
+    /// The API server.
     Serving,
-    /// A Raft peer, which both dials and is dialled.
+    /// A Raft peer, which is both client and server.
     Peer,
-    /// A master as it calls servers of aggregated APIs, on behalf of others.
+    /// A master that proxies users' requests to aggregated API servers.
     FrontProxy,
 }
 
 impl Purpose {
-    /// By which files, lists and metrics name it.
-    pub fn word(self) -> &'static str {
+    /// The name used in file names, listings and metrics.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Client => "client",
             Self::Serving => "serving",
@@ -37,7 +38,7 @@ impl Purpose {
     }
 }
 
-/// The content of a certificate, all of it decided by us and none by whoever asks.
+/// The contents of a certificate, all chosen by the signer and none by the requester.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaf {
     /// The user, or the master's name.
@@ -46,7 +47,7 @@ pub struct Leaf {
     pub organization: Option<String>,
     /// IP addresses and DNS names. Empty for clients.
     pub addresses: Vec<String>,
-    /// The member of the store that a peer's certificate is for. None while a master that joins has not begun its store.
+    /// The store member id in a peer certificate. `None` while a joining master has not started its store.
     pub member: Option<u64>,
     /// Client, server or both.
     pub purpose: Purpose,
@@ -54,7 +55,7 @@ pub struct Leaf {
 
 impl Leaf {
     pub(super) fn params(&self, now: Timestamp) -> Result<CertificateParams, PkiError> {
-        let mut params = lifetime(now, LEAF_LIFE);
+        let mut params = lifetime(now, LEAF_LIFETIME);
         params.distinguished_name = subject(&self.common_name, self.organization.as_deref());
         let addresses = self.addresses.iter().map(|name| alternative_name(name));
         params.subject_alt_names = addresses.chain(self.member.map(member_name)).collect::<Result<_, _>>()?;
@@ -79,21 +80,21 @@ pub(super) fn subject(common_name: &str, organization: Option<&str>) -> Distingu
     subject
 }
 
-pub(super) fn lifetime(now: Timestamp, life: SignedDuration) -> CertificateParams {
-    backdated(now, BACKDATED, life)
+pub(super) fn lifetime(now: Timestamp, validity: SignedDuration) -> CertificateParams {
+    backdated(now, BACKDATED, validity)
 }
 
-pub(super) fn backdated(now: Timestamp, by: SignedDuration, life: SignedDuration) -> CertificateParams {
+pub(super) fn backdated(now: Timestamp, backdate: SignedDuration, validity: SignedDuration) -> CertificateParams {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let at = |time: Timestamp| epoch + std::time::Duration::from_secs(time.as_second().max(0).unsigned_abs());
     let mut params = CertificateParams::default();
-    params.not_before = at(now.checked_sub(by).unwrap_or(now));
-    params.not_after = at(now.checked_add(life).unwrap_or(Timestamp::MAX));
+    params.not_before = at(now.checked_sub(backdate).unwrap_or(now));
+    params.not_after = at(now.checked_add(validity).unwrap_or(Timestamp::MAX));
     params
 }
 
-/// The same, but good until this second since 1970 at most.
-pub(super) fn ending_by(mut params: CertificateParams, second: i64) -> CertificateParams {
+/// Caps the expiry at this Unix time.
+pub(super) fn cap_expiry(mut params: CertificateParams, second: i64) -> CertificateParams {
     let end = rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_secs(second.max(0).unsigned_abs());
     params.not_after = params.not_after.min(end);
     params
@@ -103,9 +104,9 @@ fn alternative_name(name: &str) -> Result<SanType, PkiError> {
     if let Ok(address) = name.parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
     }
-    let refused = || PkiError::Name { name: name.to_owned() };
-    rustls::pki_types::DnsName::try_from(name).map_err(|_| refused())?;
-    Ok(SanType::DnsName(name.try_into().map_err(|_| refused())?))
+    let invalid = || PkiError::Name { name: name.to_owned() };
+    rustls::pki_types::DnsName::try_from(name).map_err(|_| invalid())?;
+    Ok(SanType::DnsName(name.try_into().map_err(|_| invalid())?))
 }
 
 fn member_name(member: u64) -> Result<SanType, PkiError> {

@@ -1,20 +1,21 @@
-//! Certificate authorities and the certificates they sign.
+//! The cluster's CAs and the certificates that they sign.
 //!
-//! Four authorities stand apart, so that a key of one kind is worth nothing in another place:
+//! There are four separate CAs, so that a key for one purpose is useless for another:
 //!
-//! | authority | signs | trusted by |
+//! | CA | signs | trusted by |
 //! | --- | --- | --- |
-//! | serving | what the masters' API shows | everybody who dials a master; join tokens name it by hash |
-//! | client | who a caller is | the masters' API |
-//! | peer | both ends of Raft connections | masters among themselves |
-//! | front proxy | masters as they speak for others | servers of aggregated APIs |
+//! | serving | the masters' API server certificates | all clients of a master; join tokens pin it by hash |
+//! | client | client identities | the masters' API |
+//! | peer | both ends of Raft connections | other masters |
+//! | front proxy | masters proxying requests for users | aggregated API servers |
 //!
-//! All keys are ECDSA P-256. Authorities live ten years, certificates one; a certificate is renewed when a third of its life is
-//! left, at start and by [`renewal`], or when an operator wants it ([`own`]), and connections take the new one up without a restart
-//! ([`rotating`]). So do they with the authorities, which an operator replaces in stages ([`rotation`]).
+//! All keys are ECDSA P-256. CAs are valid for ten years and certificates for one. A certificate is renewed when a
+//! third of its lifetime remains, at startup and by [`renewal`], or at an operator's request ([`own`]). Connections use
+//! the new certificate without a restart ([`rotating`]). The same holds for CAs, which an operator rotates in stages
+//! ([`rotation`]).
 
-pub mod authorities;
-pub mod authority;
+pub mod ca;
+pub mod ca_set;
 pub mod directory;
 pub mod error;
 pub mod files;
@@ -22,20 +23,22 @@ pub mod kubeconfig;
 pub mod leaf;
 mod node_verifier;
 pub mod own;
+mod peer_verifier;
 pub mod renewal;
 pub mod request;
 pub mod rotating;
 pub mod rotation;
+mod rotation_stages;
 pub mod secrets_keys;
 pub mod signing;
 mod subject;
-mod succession;
 pub mod tls;
-mod trusted;
 
-pub use authorities::Authorities;
-pub use authority::Authority;
+pub use ca::Ca;
+pub use ca_set::CaSet;
 pub use directory::Pki;
 pub use error::PkiError;
 pub use leaf::{Leaf, Purpose};
 pub use own::OwnCertificates;
+
+pub use crate::compat::deprecated_pki_aliases::*;

@@ -1,7 +1,8 @@
 //! Lets a node connect with a certificate that a master signed while its clock was ahead.
 //!
-//! A node can only renew its certificate by showing it, so one that is refused as not yet valid would lock the node out for months.
-//! Accepting it gives nobody more: only masters choose the dates, and the certificate counts only while the node's name is bound to its key.
+//! A node can renew its certificate only by presenting it, so rejecting one as not yet valid would lock the node out
+//! for months. Accepting it grants no extra access: only masters choose the dates, and the certificate is honored only
+//! while the node's name is bound to its key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,22 +11,21 @@ use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use xebec_apiserver::authn::certificate::ClientCertificate;
 use xebec_proto::validity::Validity;
 
-use crate::authn::certificate::ClientCertificate;
-
-/// The inner verifier, except that it ignores when a node's certificate begins.
+/// Wraps a verifier to ignore the `notBefore` time of node certificates.
 #[derive(Debug)]
-pub(super) struct EarlyNodes(pub(super) Arc<dyn ClientCertVerifier>);
+pub(super) struct NotYetValidNodeVerifier(pub(super) Arc<dyn ClientCertVerifier>);
 
-/// The first moment of a certificate, if that is still to come and it is a node's.
+/// Returns the `notBefore` time of a node certificate if it is in the future.
 fn future_start(certificate: &CertificateDer<'_>, now: UnixTime) -> Option<UnixTime> {
     let from = u64::try_from(Validity::of(certificate).ok()?.from).ok().filter(|from| *from > now.as_secs())?;
     let is_node = ClientCertificate::read(certificate).ok()?.user.node_name().is_some();
     is_node.then(|| UnixTime::since_unix_epoch(Duration::from_secs(from)))
 }
 
-impl ClientCertVerifier for EarlyNodes {
+impl ClientCertVerifier for NotYetValidNodeVerifier {
     fn verify_client_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -72,20 +72,20 @@ mod tests {
     use rustls::server::WebPkiClientVerifier;
     use xebec_proto::tls::{certificates, provider, roots};
 
-    use super::super::{Authority, Leaf, Purpose};
+    use super::super::{Ca, Leaf, Purpose};
     use super::*;
 
     #[test]
-    fn only_a_node_may_show_a_certificate_that_is_not_valid_yet() {
+    fn only_a_node_may_present_a_not_yet_valid_certificate() {
         let now = Timestamp::now();
-        let [own, foreign] = ["own", "foreign"].map(|name| Authority::create(name, now).unwrap());
+        let [own, foreign] = ["own", "foreign"].map(|name| Ca::create(name, now).unwrap());
         let inner = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(&own.trusted()).unwrap()), provider());
-        let verifier = EarlyNodes(inner.build().unwrap());
-        let accepts = |authority: &Authority, (user, group): (&str, &str), days: i64| {
+        let verifier = NotYetValidNodeVerifier(inner.build().unwrap());
+        let accepts = |ca: &Ca, (user, group): (&str, &str), days: i64| {
             let (common_name, organization) = (user.to_owned(), Some(group.to_owned()));
             let leaf =
                 Leaf { common_name, organization, addresses: Vec::new(), member: None, purpose: Purpose::Client };
-            let issued = authority.issue(&leaf, now + SignedDuration::from_hours(24 * days)).unwrap();
+            let issued = ca.issue(&leaf, now + SignedDuration::from_hours(24 * days)).unwrap();
             let chain = certificates(issued.chain.as_bytes()).unwrap();
             verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).is_ok()
         };

@@ -1,4 +1,4 @@
-//! A master's certificates by name: to be looked at, and renewed in time or when somebody wants it.
+//! A master's own certificates by name: listing them, and renewing them when due or on request.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -11,96 +11,103 @@ use xebec_proto::tls::{fingerprint, short_name};
 use xebec_proto::v1::Certificate;
 use xebec_proto::validity::Validity;
 
-use super::authorities::PURPOSES;
-use super::authority::common_name;
+use super::ca::common_name;
+use super::ca_set::PURPOSES;
 use super::directory::{KUBECONFIG, MasterNames};
 use super::{Pki, PkiError, files, kubeconfig};
 
-/// The administrator's, in the kubeconfig.
+/// Purpose name of the administrator's certificate in the kubeconfig.
 const ADMIN: &str = "admin";
-const AUTHORITY: &str = "authority";
-/// Seconds by the wall clock between two checks. Less than certificates are backdated, so that a smaller step of the clock does no harm.
+const CA_PURPOSE: &str = "authority";
+/// Wall-clock seconds between checks. Shorter than the backdating of certificates, so that a smaller clock step does no
+/// harm.
 const CHECK_INTERVAL: u64 = 30 * 60;
 
-/// What a master renews.
+/// The certificates that a master renews.
 pub struct OwnCertificates {
     pki: Arc<Pki>,
     names: MasterNames,
     data_dir: PathBuf,
-    /// What the kubeconfig names as the server.
+    /// The server URL in the kubeconfig.
     url: String,
     /// Held while files are replaced.
     renewing: Mutex<()>,
-    /// When they were last checked, in seconds since 1970.
-    checked: AtomicI64,
+    /// Time of the last check, in Unix seconds.
+    last_check: AtomicI64,
 }
 
 impl OwnCertificates {
-    /// Those of the master of these names, with its kubeconfig for the API at `url`.
+    /// `url` is the API address for the admin's kubeconfig.
     pub fn new(pki: Arc<Pki>, names: MasterNames, data_dir: PathBuf, url: String) -> Self {
-        Self { pki, names, data_dir, url, renewing: Mutex::default(), checked: AtomicI64::new(i64::MIN) }
+        Self { pki, names, data_dir, url, renewing: Mutex::default(), last_check: AtomicI64::new(i64::MIN) }
     }
 
-    /// The common name of the authority that has signed a caller, if its SHA-256 is known or there is but one. Else it is empty.
-    pub fn client_authority(&self, sha256: Option<[u8; 32]>) -> String {
-        let trusted = self.pki.authorities().client.trusted();
-        let is_meant =
-            |one: &&CertificateDer<'_>| sha256.map_or(trusted.len() == 1, |sha256| fingerprint(one) == sha256);
-        let signer = trusted.iter().find(is_meant).and_then(|one| described(String::new(), AUTHORITY, one));
+    /// Returns the common name of the CA that signed a client certificate, if its SHA-256 is known or only one CA is
+    /// trusted. Otherwise returns an empty string.
+    pub fn client_ca_name(&self, sha256: Option<[u8; 32]>) -> String {
+        let trusted = self.pki.cas().client.trusted();
+        let is_signer =
+            |entry: &&CertificateDer<'_>| sha256.map_or(trusted.len() == 1, |sha256| fingerprint(entry) == sha256);
+        let signer = trusted.iter().find(is_signer).and_then(|entry| describe(String::new(), CA_PURPOSE, entry));
         signer.unwrap_or_default().subject
     }
 
-    /// The master's name.
     pub fn master(&self) -> &str {
         &self.names.name
     }
 
-    /// [Renews what is due](Self::renew_aged) if the clock has moved far enough since the last check, in either direction. Cheap enough to be
-    /// called every few seconds, so that certificates signed by a wrong clock are replaced as soon as it is corrected.
+    /// [Renews due certificates](Self::renew_due) if the clock has moved far enough since the last check, in either
+    /// direction. Cheap enough to call every few seconds, so that certificates signed with a wrong clock are replaced
+    /// as soon as it is corrected.
     pub fn check(&self, now: Timestamp) -> Result<usize, PkiError> {
-        if now.as_second().abs_diff(self.checked.load(Ordering::Relaxed)) < CHECK_INTERVAL {
+        if now.as_second().abs_diff(self.last_check.load(Ordering::Relaxed)) < CHECK_INTERVAL {
             return Ok(0);
         }
-        self.checked.store(now.as_second(), Ordering::Relaxed);
-        self.renew_aged(now)
+        self.last_check.store(now.as_second(), Ordering::Relaxed);
+        self.renew_due(now)
     }
 
-    /// Renews what has aged or is not valid yet. How many were renewed.
-    pub fn renew_aged(&self, now: Timestamp) -> Result<usize, PkiError> {
+    /// Renews the certificates that are due or not yet valid. Returns how many were renewed.
+    pub fn renew_due(&self, now: Timestamp) -> Result<usize, PkiError> {
         let _renewing = self.lock();
-        let own = self.pki.renew(&self.names, now)?;
-        let admins = self.pki.renew_kubeconfig(&self.data_dir, &self.url, now)?;
-        Ok(own + usize::from(admins))
+        let renewed_own = self.pki.renew(&self.names, now)?;
+        let admin = self.pki.renew_kubeconfig(&self.data_dir, &self.url, now)?;
+        Ok(renewed_own + usize::from(admin))
     }
 
-    /// Renews the one for this purpose, however young it is. `None`: there is none.
+    /// Renews the certificate for this purpose, regardless of its age. Returns `None` if there is none.
     pub fn renew(&self, purpose: &str, now: Timestamp) -> Result<Option<Certificate>, PkiError> {
         let _renewing = self.lock();
-        let find = || self.list().into_iter().find(|one| one.purpose == purpose);
+        let find = || self.list().into_iter().find(|entry| entry.purpose == purpose);
         if find().is_none() {
             return Ok(None);
         }
-        match PURPOSES.into_iter().find(|one| one.word() == purpose) {
+        match PURPOSES.into_iter().find(|entry| entry.as_str() == purpose) {
             Some(purpose) => self.pki.issue(&self.names, purpose, now)?,
             None => drop(self.pki.write_kubeconfig(&self.data_dir, &self.url, now)?),
         }
         Ok(find())
     }
 
-    /// This master's certificates as they are in use, and the administrator's, unless somebody has taken it away.
+    /// Lists this master's active certificates, and the administrator's unless its kubeconfig was removed.
     pub fn list(&self) -> Vec<Certificate> {
-        let own = PURPOSES.into_iter().map(|purpose| (purpose.word(), self.pki.rotating(purpose).certificate()));
-        let admins = files::read(&self.data_dir.join(KUBECONFIG)).ok().and_then(|text| kubeconfig::certificate(&text));
-        let all = own.chain([(ADMIN, admins)]);
-        all.filter_map(|(purpose, found)| described(format!("{}/{purpose}", self.master()), purpose, &found?)).collect()
+        let master_certificates =
+            PURPOSES.into_iter().map(|purpose| (purpose.as_str(), self.pki.rotating(purpose).certificate()));
+        let admin = files::read(&self.data_dir.join(KUBECONFIG)).ok().and_then(|text| kubeconfig::certificate(&text));
+        let with_admin = master_certificates.chain([(ADMIN, admin)]);
+        with_admin
+            .filter_map(|(purpose, found)| describe(format!("{}/{purpose}", self.master()), purpose, &found?))
+            .collect()
     }
 
-    /// The cluster's authorities, all that are trusted. Nobody renews them.
-    pub fn authorities(&self) -> Vec<Certificate> {
-        let authorities = self.pki.authorities();
-        let trusted = PURPOSES.into_iter().flat_map(|purpose| authorities.of(purpose).trusted());
-        let all = trusted.filter_map(|certificate| described(String::new(), AUTHORITY, &certificate));
-        all.map(|one| Certificate { name: short_name(&one.subject).to_owned(), renewed_from: 0, ..one }).collect()
+    /// Lists all trusted CAs of the cluster. They are not renewed automatically.
+    pub fn cas(&self) -> Vec<Certificate> {
+        let cas = self.pki.cas();
+        let trusted = PURPOSES.into_iter().flat_map(|purpose| cas.for_purpose(purpose).trusted());
+        let descriptions = trusted.filter_map(|certificate| describe(String::new(), CA_PURPOSE, &certificate));
+        descriptions
+            .map(|entry| Certificate { name: short_name(&entry.subject).to_owned(), renewed_from: 0, ..entry })
+            .collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, ()> {
@@ -108,8 +115,8 @@ impl OwnCertificates {
     }
 }
 
-/// What there is to tell of a certificate. Ours can all be read.
-fn described(name: String, purpose: &str, certificate: &CertificateDer<'_>) -> Option<Certificate> {
+/// Summarizes a certificate. Returns `None` if it cannot be parsed, which does not happen for our own.
+fn describe(name: String, purpose: &str, certificate: &CertificateDer<'_>) -> Option<Certificate> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     let validity = Validity::of(certificate).ok()?;
     Some(Certificate {
@@ -118,7 +125,7 @@ fn described(name: String, purpose: &str, certificate: &CertificateDer<'_>) -> O
         subject: common_name(parsed.subject()),
         issuer: common_name(parsed.issuer()),
         valid_until: validity.until,
-        renewed_from: validity.due(),
+        renewed_from: validity.renewal_time(),
     })
 }
 
@@ -128,14 +135,14 @@ mod tests {
 
     use super::*;
 
-    /// Certificates are backdated by an hour, and live for a year.
-    const BORN: &str = "2026-01-01T00:00:00Z";
+    /// Certificates are backdated by an hour and are valid for a year.
+    const CREATED_AT: &str = "2026-01-01T00:00:00Z";
 
-    fn own(dir: &tempfile::TempDir) -> OwnCertificates {
+    fn own_certificates(dir: &tempfile::TempDir) -> OwnCertificates {
         let names = MasterNames { name: "m1".into(), serving: vec!["m1".into()], peer: vec!["m1".into()], member: 7 };
-        let born = BORN.parse().unwrap();
-        let pki = Arc::new(Pki::create(dir.path(), "c1", &names, born).unwrap());
-        pki.write_kubeconfig(dir.path(), "https://m1:6443", born).unwrap();
+        let created_at = CREATED_AT.parse().unwrap();
+        let pki = Arc::new(Pki::create(dir.path(), "c1", &names, created_at).unwrap());
+        pki.write_kubeconfig(dir.path(), "https://m1:6443", created_at).unwrap();
         OwnCertificates::new(pki, names, dir.path().to_owned(), "https://m1:6443".into())
     }
 
@@ -143,14 +150,14 @@ mod tests {
         Timestamp::from_second(second).unwrap().to_string()
     }
 
-    fn line(one: &Certificate) -> String {
-        format!("{} {} {} {}", one.name, one.subject, one.issuer, at(one.valid_until))
+    fn line(entry: &Certificate) -> String {
+        format!("{} {} {} {}", entry.name, entry.subject, entry.issuer, at(entry.valid_until))
     }
 
     #[test]
-    fn each_certificate_has_a_name_a_signer_and_an_end() {
+    fn list_shows_name_issuer_and_expiry() {
         let dir = tempfile::tempdir().unwrap();
-        let own = own(&dir);
+        let own = own_certificates(&dir);
         let lines: Vec<String> = own.list().iter().map(line).collect();
         assert_eq!(
             lines,
@@ -163,35 +170,39 @@ mod tests {
             ]
         );
         assert_eq!(at(own.list()[0].renewed_from), "2026-09-01T07:40:00Z");
-        let authorities: Vec<String> = own.authorities().iter().map(line).collect();
-        assert_eq!(authorities[0], "serving-ca xebec-serving-ca@c1 xebec-serving-ca@c1 2035-12-30T00:00:00Z");
-        assert!(authorities.len() == 4 && own.authorities().iter().all(|one| one.renewed_from == 0));
+        let cas: Vec<String> = own.cas().iter().map(line).collect();
+        assert_eq!(cas[0], "serving-ca xebec-serving-ca@c1 xebec-serving-ca@c1 2035-12-30T00:00:00Z");
+        assert!(cas.len() == 4 && own.cas().iter().all(|entry| entry.renewed_from == 0));
     }
 
     #[test]
-    fn one_is_renewed_and_the_others_stay() {
+    fn renewing_one_certificate_leaves_the_others_unchanged() {
         let dir = tempfile::tempdir().unwrap();
-        let own = own(&dir);
-        let later = BORN.parse::<Timestamp>().unwrap() + SignedDuration::from_hours(24);
-        let ends = || own.list().iter().map(|one| at(one.valid_until)[..10].to_owned()).collect::<Vec<_>>();
+        let own = own_certificates(&dir);
+        let later = CREATED_AT.parse::<Timestamp>().unwrap() + SignedDuration::from_hours(24);
+        let expiries = || own.list().iter().map(|entry| at(entry.valid_until)[..10].to_owned()).collect::<Vec<_>>();
         for (purpose, expected) in [
             ("peer", ["2027-01-01", "2027-01-01", "2027-01-02", "2027-01-01", "2027-01-01"]),
             ("admin", ["2027-01-01", "2027-01-01", "2027-01-02", "2027-01-01", "2027-01-02"]),
         ] {
             let renewed = own.renew(purpose, later).unwrap().unwrap();
-            assert_eq!((renewed.purpose.as_str(), ends()), (purpose, expected.map(str::to_owned).to_vec()));
+            assert_eq!((renewed.purpose.as_str(), expiries()), (purpose, expected.map(str::to_owned).to_vec()));
         }
-        assert_eq!(Pki::load(dir.path()).unwrap().peer.certificate(), own.pki.peer.certificate(), "it is on disk");
-        assert_eq!(own.renew_aged(later).unwrap(), 0);
+        assert_eq!(
+            Pki::load(dir.path()).unwrap().peer.certificate(),
+            own.pki.peer.certificate(),
+            "the renewed certificate is on disk"
+        );
+        assert_eq!(own.renew_due(later).unwrap(), 0);
     }
 
     #[test]
-    fn what_is_not_there_is_not_renewed() {
+    fn missing_or_unknown_certificate_is_not_renewed() {
         let dir = tempfile::tempdir().unwrap();
-        let own = own(&dir);
+        let own = own_certificates(&dir);
         std::fs::remove_file(dir.path().join(KUBECONFIG)).unwrap();
         for purpose in ["admin", "authority", "", "serving-ca"] {
-            assert_eq!(own.renew(purpose, BORN.parse().unwrap()).unwrap(), None, "{purpose}");
+            assert_eq!(own.renew(purpose, CREATED_AT.parse().unwrap()).unwrap(), None, "{purpose}");
         }
         assert_eq!(own.list().len(), 4);
         assert!(!dir.path().join(KUBECONFIG).exists());
@@ -200,12 +211,12 @@ mod tests {
     #[test]
     fn certificates_signed_by_a_wrong_clock_are_replaced_when_it_is_corrected() {
         let dir = tempfile::tempdir().unwrap();
-        let (own, right) = (own(&dir), BORN.parse::<Timestamp>().unwrap());
-        assert_eq!(own.check(right).unwrap(), 0);
-        for wrong in [right + SignedDuration::from_hours(365 * 24), Timestamp::UNIX_EPOCH] {
+        let (own, correct) = (own_certificates(&dir), CREATED_AT.parse::<Timestamp>().unwrap());
+        assert_eq!(own.check(correct).unwrap(), 0);
+        for wrong in [correct + SignedDuration::from_hours(365 * 24), Timestamp::UNIX_EPOCH] {
             assert_eq!(own.check(wrong).unwrap(), 5, "{wrong}");
-            assert_eq!(own.check(right).unwrap(), 5, "{wrong}");
-            assert_eq!(Validity::of(&own.pki.peer.certificate().unwrap()).unwrap().from, right.as_second() - 3600);
+            assert_eq!(own.check(correct).unwrap(), 5, "{wrong}");
+            assert_eq!(Validity::of(&own.pki.peer.certificate().unwrap()).unwrap().from, correct.as_second() - 3600);
         }
     }
 }

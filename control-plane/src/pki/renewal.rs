@@ -1,4 +1,4 @@
-//! When a certificate is to be renewed, read from the certificate itself.
+//! Decides from a certificate's contents whether it must be renewed.
 
 use std::net::IpAddr;
 
@@ -6,21 +6,22 @@ use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
-use xebec_proto::member::Holder;
+use xebec_proto::member::PeerIdentity;
 use xebec_proto::validity::Validity;
 
 use super::{Leaf, PkiError};
 
-/// Whether it is not valid yet, less than a third of its life is left, a name that it should carry is missing, or it is for another member.
-pub fn is_due(certificate: &CertificateDer<'_>, wanted: &Leaf, now: Timestamp) -> Result<bool, PkiError> {
+/// Whether the certificate is not yet valid, has less than a third of its lifetime left, lacks a required name, or is
+/// for another member.
+pub fn is_due(certificate: &CertificateDer<'_>, desired: &Leaf, now: Timestamp) -> Result<bool, PkiError> {
     let unreadable = || PkiError::Unreadable { what: "certificate to be renewed" };
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| unreadable())?;
-    let aged = Validity::of(certificate).map_err(|_| unreadable())?.until_due(now.as_second()).is_zero();
-    let members = Holder::of(certificate).members;
-    Ok(aged || !carries_all(&parsed, &wanted.addresses) || members != Vec::from_iter(wanted.member))
+    let is_aged = Validity::of(certificate).map_err(|_| unreadable())?.time_until_renewal(now.as_second()).is_zero();
+    let members = PeerIdentity::from_certificate(certificate).members;
+    Ok(is_aged || !has_all_names(&parsed, &desired.addresses) || members != Vec::from_iter(desired.member))
 }
 
-fn carries_all(certificate: &X509Certificate<'_>, addresses: &[String]) -> bool {
+fn has_all_names(certificate: &X509Certificate<'_>, addresses: &[String]) -> bool {
     let names = certificate.subject_alternative_name().ok().flatten();
     let names = names.map(|extension| extension.value.general_names.as_slice()).unwrap_or_default();
     addresses.iter().all(|address| names.iter().any(|name| is_name(name, address)))
@@ -42,7 +43,7 @@ fn is_name(name: &GeneralName<'_>, address: &str) -> bool {
 mod tests {
     use jiff::SignedDuration;
 
-    use super::super::{Authority, Leaf, Purpose};
+    use super::super::{Ca, Leaf, Purpose};
     use super::*;
 
     fn leaf(names: &[&str], member: Option<u64>) -> Leaf {
@@ -51,13 +52,13 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_renewed_when_a_third_is_left_or_a_name_is_new() {
-        let born = "2026-01-01T00:00:00Z".parse::<Timestamp>().unwrap();
-        let authority = Authority::create("test", born).unwrap();
-        let chain = authority.issue(&leaf(&["m1", "10.0.0.1", "fd00::1"], Some(7)), born).unwrap().chain;
+    fn certificate_is_due_with_a_third_of_its_lifetime_left_or_a_new_name() {
+        let created_at = "2026-01-01T00:00:00Z".parse::<Timestamp>().unwrap();
+        let ca = Ca::create("test", created_at).unwrap();
+        let chain = ca.issue(&leaf(&["m1", "10.0.0.1", "fd00::1"], Some(7)), created_at).unwrap().chain;
         let certificate = xebec_proto::tls::certificates(chain.as_bytes()).unwrap().remove(0);
-        let is_due = |days: i64, wanted: &Leaf| {
-            is_due(&certificate, wanted, born + SignedDuration::from_hours(24 * days)).unwrap()
+        let is_due = |days: i64, desired: &Leaf| {
+            is_due(&certificate, desired, created_at + SignedDuration::from_hours(24 * days)).unwrap()
         };
         let due = |days, names: &[&str]| is_due(days, &leaf(names, Some(7)));
         assert!(!due(1, &["m1", "10.0.0.1", "fd00::1"]));
@@ -67,7 +68,7 @@ mod tests {
         assert!(due(1, &["10.0.0.2"]));
         assert!(due(400, &[]));
         assert!(due(-1, &[]), "it is not valid yet");
-        assert!(is_due(1, &leaf(&["m1"], Some(8))), "the master has become another member");
+        assert!(is_due(1, &leaf(&["m1"], Some(8))), "the master has a new member id");
         assert!(is_due(1, &leaf(&["m1"], None)));
     }
 }

@@ -1,44 +1,41 @@
-//! Signing requests: proof that the joiner holds a key, in the joiner's own name and nothing more.
+//! Validates the signing request of a joining node, which proves that it holds a key for its own name and nothing more.
 //!
-//! The request gives us a public key. Everything else in the certificate is ours to decide, so a request that asks for a foreign
-//! name, or for any extension at all (further names, the right to sign), is refused rather than trimmed.
+//! Only the public key is taken from the request. The signer decides everything else in the certificate, so a request
+//! for another name or for any extension (more names, the right to sign) is rejected rather than trimmed.
 
 use rcgen::{PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PublicKeyData, SignatureAlgorithm, SubjectPublicKeyInfo};
 use x509_parser::error::X509Error;
 use x509_parser::prelude::{FromDer, X509CertificationRequest};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// A signing request of P-256 is some 250 bytes.
-const MAX_REQUEST: usize = 4 * 1024;
-/// Ours are P-256; some builds of older releases make P-384.
-const TAKEN: [&SignatureAlgorithm; 2] = [&PKCS_ECDSA_P256_SHA256, &PKCS_ECDSA_P384_SHA384];
+/// A P-256 signing request is about 250 bytes.
+const MAX_REQUEST_BYTES: usize = 4 * 1024;
+/// Current keys are P-256; some builds of older releases generate P-384.
+const ACCEPTED_ALGORITHMS: [&SignatureAlgorithm; 2] = [&PKCS_ECDSA_P256_SHA256, &PKCS_ECDSA_P384_SHA384];
 
-/// Why a signing request is not signed.
+/// Why a signing request is rejected.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum RequestError {
-    /// No PKCS#10.
-    #[error("the signing request cannot be read")]
+    /// Not a valid PKCS#10 request.
+    #[error("the signing request cannot be parsed")]
     Unreadable,
-    /// The signature is not by the key inside.
     #[error("the signing request is not signed by its own key")]
     Signature,
-    /// Another name than the caller's own.
-    #[error("the signing request is for another name than {expected}")]
+    /// The subject is not the caller's own.
+    #[error("the signing request is for a name other than {expected}")]
     Subject {
-        /// The one name it may carry.
+        /// The only name allowed.
         expected: String,
     },
-    /// It asks for extensions.
-    #[error("the signing request asks for extensions; names and purposes are given by the cluster")]
+    #[error("the signing request must not contain extensions; the cluster assigns names and key usages")]
     Extensions,
-    /// Neither ECDSA P-256 nor P-384.
     #[error("the signing request's key must be ECDSA P-256 or P-384")]
     Algorithm,
 }
 
-/// The public key of a request which asks for exactly this subject.
+/// Returns the public key of a request that has exactly this subject.
 pub fn public_key(der: &[u8], common_name: &str, organization: &str) -> Result<SubjectPublicKeyInfo, RequestError> {
-    if der.len() > MAX_REQUEST {
+    if der.len() > MAX_REQUEST_BYTES {
         return Err(RequestError::Unreadable);
     }
     let (rest, request) = X509CertificationRequest::from_der(der).map_err(|_| RequestError::Unreadable)?;
@@ -57,7 +54,7 @@ pub fn public_key(der: &[u8], common_name: &str, organization: &str) -> Result<S
         return Err(RequestError::Extensions);
     }
     let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(|_| RequestError::Algorithm)?;
-    if TAKEN.contains(&key.algorithm()) { Ok(key) } else { Err(RequestError::Algorithm) }
+    if ACCEPTED_ALGORITHMS.contains(&key.algorithm()) { Ok(key) } else { Err(RequestError::Algorithm) }
 }
 
 fn is_subject(subject: &X509Name<'_>, common_name: &str, organization: &str) -> bool {
@@ -72,13 +69,13 @@ fn is_subject(subject: &X509Name<'_>, common_name: &str, organization: &str) -> 
 #[cfg(test)]
 mod tests {
     use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, PKCS_ED25519};
-    use xebec_proto::join::{Applicant, signing_request};
+    use xebec_proto::join::{JoinIdentity, signing_request};
     use xebec_proto::v1::Role;
 
     use super::*;
 
     fn agent(name: &str) -> Vec<u8> {
-        let applicant = Applicant { role: Role::Agent, name: name.into(), addresses: vec![] };
+        let applicant = JoinIdentity { role: Role::Agent, name: name.into(), addresses: vec![] };
         signing_request(&xebec_proto::key::generate().unwrap(), &applicant).unwrap().to_vec()
     }
 
@@ -96,18 +93,18 @@ mod tests {
     }
 
     #[test]
-    fn a_request_in_the_own_name_is_taken() {
+    fn request_for_own_name_is_accepted() {
         assert_eq!(check(&agent("n1")), Ok(()));
     }
 
     #[test]
-    fn the_other_curve_that_builds_have_made_is_taken() {
+    fn p384_key_is_accepted() {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).unwrap();
         assert_eq!(check(&custom(|_| (), &key)), Ok(()));
     }
 
     #[test]
-    fn a_request_in_another_name_is_refused() {
+    fn request_for_another_subject_is_rejected() {
         let foreign = Err(RequestError::Subject { expected: "system:node:n1".into() });
         assert_eq!(check(&agent("n2")), foreign);
         let key = xebec_proto::key::generate().unwrap();
@@ -118,25 +115,25 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_asks_for_extensions_is_refused() {
+    fn request_with_extensions_is_rejected() {
         let key = xebec_proto::key::generate().unwrap();
         let names =
             custom(|p| p.subject_alt_names = vec![rcgen::SanType::DnsName("kubernetes".try_into().unwrap())], &key);
         assert_eq!(check(&names), Err(RequestError::Extensions));
         let usage = custom(|p| p.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth], &key);
         assert_eq!(check(&usage), Err(RequestError::Extensions));
-        let authority = custom(|p| p.is_ca = IsCa::ExplicitNoCa, &key);
-        assert_eq!(check(&authority), Err(RequestError::Extensions));
+        let ca = custom(|p| p.is_ca = IsCa::ExplicitNoCa, &key);
+        assert_eq!(check(&ca), Err(RequestError::Extensions));
     }
 
     #[test]
-    fn a_request_of_another_algorithm_or_a_broken_one_is_refused() {
+    fn unsupported_algorithm_or_malformed_request_is_rejected() {
         let key = KeyPair::generate_for(&PKCS_ED25519).unwrap();
         assert_eq!(check(&custom(|_| (), &key)), Err(RequestError::Algorithm));
         let (_, curve) = x509_parser::pem::parse_x509_pem(include_bytes!("p521_request.pem")).unwrap();
         assert_eq!(check(&curve.contents), Err(RequestError::Algorithm));
         assert_eq!(check(b""), Err(RequestError::Unreadable));
-        assert_eq!(check(&vec![0; MAX_REQUEST + 1]), Err(RequestError::Unreadable));
+        assert_eq!(check(&vec![0; MAX_REQUEST_BYTES + 1]), Err(RequestError::Unreadable));
         let mut forged = agent("n1");
         *forged.last_mut().unwrap() ^= 1;
         assert!(matches!(check(&forged), Err(RequestError::Signature | RequestError::Unreadable)));

@@ -1,10 +1,11 @@
-//! Who is wired to whom in a master.
+//! Wires the components of a master together.
 //!
 //! ```text
 //! cache ◄─ store      authorizer ◄─ cache      registry ◄─ store, cache, authorizer, admission
 //! gRPC: Bootstrap, Cluster, Objects, Nodes     REST: health, the registry's router
-//! background: default objects, the signer of certificate requests, certificates by ACME, warnings of what expires, rewriting Secrets, the
-//! runtime (all on the leader only); following new authorities (on each)
+//! background, on the leader: default objects, CSR signer, ACME certificates, expiry warnings,
+//!                            rewriting Secrets, the controller manager (controllers and scheduler)
+//! background, on every master: CA rotation
 //! ```
 
 use std::sync::Arc;
@@ -14,6 +15,25 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
+use xebec_apiserver::admission::webhooks::{WebhookDeps, WebhookMetrics, Webhooks};
+use xebec_apiserver::admission::{
+    Admission, CertificateSigners, NoEscalation, NodeRestriction, PodCertificates, TrustBundleSigners,
+};
+use xebec_apiserver::aggregation::{Aggregator, WatcherDeps};
+use xebec_apiserver::audit::Auditor;
+use xebec_apiserver::authn::Authenticator;
+use xebec_apiserver::authn::bearer::BearerTokens;
+use xebec_apiserver::authn::service_account::ServiceAccountTokens;
+use xebec_apiserver::authz::{Authorizer, Rbac, Union};
+use xebec_apiserver::cache::Cache;
+use xebec_apiserver::conversion::{ConversionMetrics, Conversions};
+use xebec_apiserver::flow_control::{Config, Fairness};
+use xebec_apiserver::metrics::{Metrics, RequestMetrics};
+use xebec_apiserver::outbound::Dialer;
+use xebec_apiserver::registry::{Environment, Registry, RegistryParts, SystemEnvironment};
+use xebec_apiserver::request::RequestInfo;
+use xebec_apiserver::rest::RestState;
+use xebec_apiserver::{admission, aggregation, flow_control, rest};
 use xebec_controllers::Settings;
 use xebec_proto::v1::UsageWanted;
 use xebec_proto::v1::bootstrap_server::BootstrapServer;
@@ -23,81 +43,64 @@ use xebec_proto::v1::nodes_server::NodesServer;
 use xebec_proto::v1::objects_server::ObjectsServer;
 use xebec_store::Store;
 
-use super::authorities::{AuthorityKeeper, TrustDistributor};
-use super::certificate_signer::CertificateSigner;
-use super::certificate_warnings::CertificateWarnings;
+use super::ca_rotation::{CaRotator, TrustDistributor};
 use super::config::ServerConfig;
 use super::error::ServerError;
 use super::health::{Health, Task, Tasks};
-use super::health_pages::HealthPages;
+use super::health_endpoints::HealthEndpoints;
 use super::in_flight::InFlight;
-use super::leader_objects::LeaderObjects;
+use super::leader::certificate_signer::CertificateSigner;
+use super::leader::certificate_warnings::CertificateWarnings;
+use super::leader::leader_objects::LeaderObjects;
 use super::liveness_relay::{LivenessRelay, LivenessService};
 use super::master_addresses::MasterAddresses;
 use super::master_file::MasterFile;
-use super::reading::Readers;
 use super::request_handler::{FlowControl, Observers, RequestHandler};
-use super::secrets::SecretsKeeper;
-use super::snapshots;
+use super::secrets::SecretsEncryptionManager;
+use super::slow_clients::SlowClientMonitor;
+use super::startup::{network_settings, networks};
 use super::store_quota::QuotaMonitor;
-use super::view::View;
-use super::{cluster_id, network_settings, networks};
-use crate::acme;
-use crate::admission::webhooks::{WebhookMetrics, WebhookParts, Webhooks};
-use crate::admission::{self, Admission, CertificateSigners, PodCertificates, TrustBundleSigners};
-use crate::admission::{NoEscalation, NodeRestriction};
-use crate::aggregation::{self, Aggregator, Follow};
-use crate::audit::Auditor;
-use crate::authn::Authenticator;
-use crate::authn::bearer::BearerTokens;
-use crate::authn::service_account::ServiceAccountTokens;
-use crate::authz::{Authorizer, Rbac, Union};
+use super::view::ClusterView;
+use super::{cluster_id, snapshots};
+use crate::agent_sessions::{NodeHub, NodeHubConfig, NodeLiveness, NodeReports, NodeStreams, NodeUsageReport};
 use crate::bootstrap::admit::Admitter;
 use crate::bootstrap::names::Names;
 use crate::bootstrap::service::BootstrapService;
 use crate::bootstrap::tokens::Tokens;
-use crate::cache::Cache;
 use crate::cluster::certificates::Certificates;
 use crate::cluster::peers::MasterClient;
 use crate::cluster::quota::StoreQuota;
 use crate::cluster::service::ClusterService;
-use crate::cluster::snapshots::Keeper;
-use crate::conversion::{ConversionMetrics, Conversions};
-use crate::fairness::{self, Config, Fairness};
+use crate::cluster::snapshots::SnapshotManager;
+use crate::controller_manager::{NodeWatch, RuntimeDeps};
 use crate::grpc::ObjectsService;
-use crate::manifests;
-use crate::metrics::{Metrics, RequestMetrics};
-use crate::nodes::{NodeHub, NodeHubConfig, NodeLiveness, NodeReports, NodeStreams, NodeUsageReport};
-use crate::outbound::Dialler;
 use crate::pki::{OwnCertificates, Pki};
-use crate::registry::{Environment, Registry, RegistryParts, SystemEnvironment};
-use crate::request::RequestInfo;
-use crate::rest::{self, RestState};
-use crate::runtime::{self, NodeWatch, RuntimeParts};
+use crate::{acme, controller_manager, manifests};
 
-/// Three signing requests and some names; anybody may send one.
+/// Enough for three signing requests and some names. Unauthenticated clients can send this request.
 const MAX_JOIN_REQUEST: usize = 64 * 1024;
 
-/// What a node says at once: the status of a pod, its own conditions, or a frame of a stream.
+/// The size limit of one message from a node: a pod status, the node's conditions, or a stream frame.
 const MAX_NODE_MESSAGE: usize = 1024 * 1024;
 
-/// What a master is wired from.
+/// The inputs from which a master is assembled.
 pub(super) struct Assembly<'a> {
     pub(super) config: &'a ServerConfig,
     pub(super) file: &'a MasterFile,
     pub(super) pki: &'a Arc<Pki>,
-    pub(super) own: &'a Arc<OwnCertificates>,
+    pub(super) own_certificates: &'a Arc<OwnCertificates>,
     pub(super) store: &'a Store,
     pub(super) cache: &'a Arc<Cache>,
     pub(super) client: &'a MasterClient,
     pub(super) masters: watch::Receiver<Vec<String>>,
-    /// Told when an operator has this master made a cluster of its own.
+    /// Notified when an operator recovers this master as a single-member cluster.
     pub(super) recovery: &'a Arc<Notify>,
-    pub(super) secrets: &'a SecretsKeeper,
+    pub(super) secrets: &'a SecretsEncryptionManager,
 }
 
 impl Assembly<'_> {
-    /// Wires everything, starts what works in the background, and returns what answers requests. Fails when audit records cannot be kept.
+    /// Wires all components, starts the background tasks and returns the request handler. Fails if the audit log cannot
+    /// be started.
     pub(super) fn build(
         &self,
         tasks: &TaskTracker,
@@ -108,10 +111,10 @@ impl Assembly<'_> {
         let accounts = self.service_account_tokens();
         let tokens = Arc::new(BearerTokens::new(accounts, self.cache.clone()));
         let environment: Arc<dyn Environment> = Arc::new(SystemEnvironment);
-        let dialler = Dialler::new(self.cache.clone(), environment.clone());
-        let (webhooks, converted) = (WebhookMetrics::default(), ConversionMetrics::default());
-        let conversions = Arc::new(Conversions::new(dialler.clone(), environment.clone(), converted.clone()));
-        let hooks = Webhooks::new(WebhookParts {
+        let dialler = Dialer::new(self.cache.clone(), environment.clone());
+        let (webhooks, conversion_metrics) = (WebhookMetrics::default(), ConversionMetrics::default());
+        let conversions = Arc::new(Conversions::new(dialler.clone(), environment.clone(), conversion_metrics.clone()));
+        let hooks = Webhooks::new(WebhookDeps {
             cache: self.cache.clone(),
             dialler: dialler.clone(),
             conversions: conversions.clone(),
@@ -124,12 +127,12 @@ impl Assembly<'_> {
         let registry = self.registry(&rbac, &authorizer, &tokens, (hooks, conversions), &quota);
         let hub = self.hub(&registry);
         let nodes: Arc<dyn NodeStreams> = Arc::new(hub.clone());
-        dialler.reach_nodes_by(&nodes);
+        dialler.set_node_streams(&nodes);
         tasks.spawn(LivenessRelay::new(self.store, &hub, self.client).run(shutdown.clone()));
-        let trust_distributor = TrustDistributor::new(hub.clone(), self.settings(), &self.pki.authorities());
-        let mut watched = Tasks::new();
+        let trust_distributor = TrustDistributor::new(hub.clone(), self.settings(), &self.pki.cas());
+        let mut monitored_tasks = Tasks::new();
         let default_objects = tasks.spawn(self.leader_objects(&registry, &trust_distributor).run(shutdown.clone()));
-        watched.insert(Task::DefaultObjects, default_objects.abort_handle());
+        monitored_tasks.insert(Task::DefaultObjects, default_objects.abort_handle());
         tasks.spawn(self.secrets.clone().run(registry.clone(), shutdown.clone()));
         if let Some(encryption) = self.config.network_encryption {
             tasks.spawn(network_settings::set(registry.clone(), encryption, shutdown.clone()));
@@ -137,15 +140,15 @@ impl Assembly<'_> {
         tasks.spawn(self.certificate_signer(&registry, &authorizer).run(shutdown.clone()));
         let certificates = self.certificates(&hub);
         tasks.spawn(self.certificate_warnings(&registry, &certificates).run(shutdown.clone()));
-        let aggregator = self.aggregator(&registry, &dialler, (tasks, &mut watched), shutdown);
+        let aggregator = self.aggregator(&registry, &dialler, (tasks, &mut monitored_tasks), shutdown);
         let runtime = self.runtime(&registry, &hub, &aggregator, &trust_distributor);
-        let controllers = tasks.spawn(runtime::run(runtime, shutdown.clone().cancelled_owned()));
-        watched.insert(Task::Controllers, controllers.abort_handle());
-        tasks.spawn(self.authority_keeper(&registry, trust_distributor).run(shutdown.clone()));
+        let controllers = tasks.spawn(controller_manager::run(runtime, shutdown.clone().cancelled_owned()));
+        monitored_tasks.insert(Task::Controllers, controllers.abort_handle());
+        tasks.spawn(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
         tasks.spawn(manifests::run(self.manifests(&registry), shutdown.clone()));
         tasks.spawn(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let flow_control = self.flow_control(tasks, shutdown);
-        let snapshots = snapshots::keeper(self.config, self.file, self.store, &registry, tasks, shutdown);
+        let snapshots = snapshots::start_manager(self.config, self.file, self.store, &registry, tasks, shutdown);
         let quota_monitor = QuotaMonitor::new(quota.clone());
         tasks.spawn(quota_monitor.clone().run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let audit = Auditor::start(&self.config.audit, &self.config.data_dir);
@@ -158,11 +161,11 @@ impl Assembly<'_> {
             snapshots.register(registry);
             quota_monitor.register(registry);
             webhooks.register(registry);
-            converted.register(registry);
+            conversion_metrics.register(registry);
             certificates.register(registry);
         });
         let state = self.rest_state(&registry, &hub, nodes, (dialler, aggregator));
-        let rest = self.rest(state, &authorizer, watched).merge(metrics.router());
+        let rest = self.rest(state, &authorizer, monitored_tasks).merge(metrics.router());
         let observers = Observers { metrics: requests, audit };
         let authenticator = self.authenticator(tokens, &authorizer);
         let grpc = self.grpc(&authorizer, &registry, &hub, (certificates, snapshots, quota));
@@ -174,10 +177,10 @@ impl Assembly<'_> {
         registry: &Registry,
         hub: &NodeHub,
         streams: Arc<dyn NodeStreams>,
-        (dialler, aggregator): (Dialler, Aggregator),
+        (dialler, aggregator): (Dialer, Aggregator),
     ) -> RestState {
         let api_address = self.file.api_address().into();
-        RestState { registry: registry.clone(), streams, nodes: reports(hub), dialler, aggregator, api_address }
+        RestState { registry: registry.clone(), streams, nodes: node_reports(hub), dialler, aggregator, api_address }
     }
 
     fn authenticator(&self, tokens: Arc<BearerTokens>, authorizer: &Arc<dyn Authorizer>) -> Arc<Authenticator> {
@@ -186,7 +189,7 @@ impl Assembly<'_> {
             store: Arc::new(self.store.clone()),
             cache: self.cache.clone(),
             tokens,
-            trusts: Arc::new(move |signer| pki.authorities().client.trusts(signer)),
+            trusts: Arc::new(move |signer| pki.cas().client.trusts(signer)),
             authorizer: authorizer.clone(),
             environment: Arc::new(SystemEnvironment),
         })
@@ -195,8 +198,8 @@ impl Assembly<'_> {
     fn flow_control(&self, tasks: &TaskTracker, shutdown: &CancellationToken) -> FlowControl {
         let seats = u32::try_from(self.config.max_requests).unwrap_or(u32::MAX);
         let fairness = Fairness::new(seats, Config::suggested());
-        let readers = Readers::default();
-        tasks.spawn(fairness::follow(fairness.clone(), self.cache.clone(), shutdown.clone()));
+        let readers = SlowClientMonitor::default();
+        tasks.spawn(flow_control::watch_config(fairness.clone(), self.cache.clone(), shutdown.clone()));
         tasks.spawn(readers.clone().watch(shutdown.clone()));
         let cache = self.cache.clone();
         let objects = move |info: &RequestInfo| {
@@ -211,8 +214,8 @@ impl Assembly<'_> {
             master_name: self.file.name.clone(),
             cluster_id: self.file.cluster_id.clone(),
             supersedes: self.file.supersedes.clone(),
-            cluster_cidr: self.file.pods(),
-            service_cidr: self.file.services(),
+            cluster_cidr: self.file.pod_cidrs(),
+            service_cidr: self.file.service_cidrs(),
             heartbeat_interval: self.config.node_heartbeat_interval,
         };
         NodeHub::new(registry.clone(), self.masters.clone(), config)
@@ -220,9 +223,9 @@ impl Assembly<'_> {
 
     fn settings(&self) -> Settings {
         Settings {
-            cluster_cidr: self.file.pods(),
+            cluster_cidr: self.file.pod_cidrs(),
             node_monitor_grace: self.config.node_monitor_grace,
-            serving_ca: self.pki.authorities().serving.bundle(),
+            serving_ca: self.pki.cas().serving.bundle(),
         }
     }
 
@@ -232,8 +235,8 @@ impl Assembly<'_> {
         hub: &NodeHub,
         aggregator: &Aggregator,
         trust_distributor: &TrustDistributor,
-    ) -> RuntimeParts {
-        RuntimeParts {
+    ) -> RuntimeDeps {
+        RuntimeDeps {
             registry: registry.clone(),
             leadership: self.store.leadership(),
             nodes: Arc::new(hub.clone()),
@@ -248,23 +251,23 @@ impl Assembly<'_> {
         ServiceAccountTokens::with_keys(Arc::new(move || pki.token_keys()), issuers, self.cache.clone())
     }
 
-    fn authority_keeper(&self, registry: &Registry, trust_distributor: TrustDistributor) -> AuthorityKeeper {
-        AuthorityKeeper {
+    fn ca_rotator(&self, registry: &Registry, trust_distributor: TrustDistributor) -> CaRotator {
+        CaRotator {
             registry: registry.clone(),
             store: self.store.clone(),
             pki: self.pki.clone(),
-            own: self.own.clone(),
+            own_certificates: self.own_certificates.clone(),
             masters: self.client.clone(),
             trust_distributor,
         }
     }
 
-    fn manifests(&self, registry: &Registry) -> manifests::Context {
+    fn manifests(&self, registry: &Registry) -> manifests::ManifestsContext {
         let store = self.store.clone();
         let members = move || store.status().members.into_iter().map(|member| member.member.name).collect::<Vec<_>>();
-        manifests::Context {
+        manifests::ManifestsContext {
             registry: registry.clone(),
-            folder: self.config.data_dir.join("manifests"),
+            dir: self.config.data_dir.join("manifests"),
             master: self.file.name.clone(),
             members: Arc::new(members),
         }
@@ -279,7 +282,7 @@ impl Assembly<'_> {
         quota: &Arc<StoreQuota>,
     ) -> Registry {
         let mut admission = admission::plugins(self.cache, self.config.unreachable_toleration);
-        let own: [Arc<dyn Admission>; 6] = [
+        let auth_plugins: [Arc<dyn Admission>; 6] = [
             Arc::new(NodeRestriction::new(self.cache.clone())),
             Arc::new(admission::ExternalIps::new(self.cache.clone(), authorizer.clone())),
             Arc::new(CertificateSigners::new(authorizer.clone())),
@@ -287,7 +290,7 @@ impl Assembly<'_> {
             Arc::new(PodCertificates::new(self.cache.clone(), authorizer.clone())),
             Arc::new(NoEscalation::new(rbac.clone(), authorizer.clone())),
         ];
-        admission.extend(own);
+        admission.extend(auth_plugins);
         Registry::new(RegistryParts {
             store: quota.clone(),
             cache: self.cache.clone(),
@@ -297,7 +300,7 @@ impl Assembly<'_> {
             conversions,
             tokens: tokens.clone(),
             environment: Arc::new(SystemEnvironment),
-            service_cidr: self.file.services(),
+            service_cidr: self.file.service_cidrs(),
         })
     }
 
@@ -313,7 +316,7 @@ impl Assembly<'_> {
 
     fn certificates(&self, hub: &NodeHub) -> Arc<Certificates> {
         Arc::new(Certificates {
-            own: self.own.clone(),
+            own: self.own_certificates.clone(),
             store: self.store.clone(),
             cache: self.cache.clone(),
             nodes: hub.clone(),
@@ -330,8 +333,8 @@ impl Assembly<'_> {
     }
 
     fn leader_objects(&self, registry: &Registry, trust_distributor: &TrustDistributor) -> LeaderObjects {
-        let [kubernetes_address, name_server_address] = [networks::kubernetes_address, networks::name_server_address]
-            .map(|address| address(&self.file.services()).map(|address| address.to_string()).unwrap_or_default());
+        let [kubernetes_address, name_server_address] = [networks::kubernetes_address, networks::dns_address]
+            .map(|address| address(&self.file.service_cidrs()).map(|address| address.to_string()).unwrap_or_default());
         LeaderObjects {
             registry: registry.clone(),
             leadership: self.store.leadership(),
@@ -340,17 +343,17 @@ impl Assembly<'_> {
                 let store = self.store.clone();
                 move || super::view::raft_ports(&store.status())
             }),
-            addresses: MasterAddresses::new(self.file.services().first_family()),
+            addresses: MasterAddresses::new(self.file.service_cidrs().primary_family()),
             kubernetes_address,
-            name_server_address,
+            dns_address: name_server_address,
             service_cidrs: self
                 .file
-                .services()
+                .service_cidrs()
                 .all()
                 .map(|range| format!("{}/{}", range.network(), range.prefix()))
                 .collect(),
-            authentication: trust_distributor.servers(),
-            reviewed: Vec::new(),
+            authentication: trust_distributor.aggregated_api_config(),
+            synced_revisions: Vec::new(),
         }
     }
 
@@ -359,13 +362,13 @@ impl Assembly<'_> {
         authorizer: &Arc<dyn Authorizer>,
         registry: &Registry,
         hub: &NodeHub,
-        (certificates, snapshots, quota): (Arc<Certificates>, Arc<Keeper>, Arc<StoreQuota>),
+        (certificates, snapshots, quota): (Arc<Certificates>, Arc<SnapshotManager>, Arc<StoreQuota>),
     ) -> Router {
         let (streams, masters) = (Arc::new(hub.clone()), self.masters.clone());
         let objects = ObjectsService { registry: registry.clone(), streams, masters };
         let (usage, cache) = (hub.clone(), self.cache.clone());
         let tokens = Tokens::new(self.store.clone(), self.pki.clone());
-        let view = View { store: self.store.clone(), cache: self.cache.clone(), file: self.file.clone() };
+        let view = ClusterView { store: self.store.clone(), cache: self.cache.clone(), file: self.file.clone() };
         let names = Names::new(Arc::new(self.store.clone()));
         let admitter = Admitter::new(self.pki.clone());
         let bootstrap = BootstrapService::new(tokens.clone(), names.clone(), admitter, Arc::new(view));
@@ -382,7 +385,7 @@ impl Assembly<'_> {
             recovery: self.recovery.clone(),
             snapshots,
             quota,
-            manifests: Arc::new(move || manifests::faults(&cache)),
+            manifests: Arc::new(move || manifests::manifest_errors(&cache)),
             pki: self.pki.clone(),
             beginning: Mutex::default(),
         };
@@ -391,40 +394,43 @@ impl Assembly<'_> {
             .add_service(LivenessServer::new(LivenessService::new(self.store, hub, authorizer)))
             .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
             .add_service(ObjectsServer::new(objects));
-        cluster_id::named(routes.into_axum_router(), &self.file.cluster_id)
+        cluster_id::with_header(routes.into_axum_router(), &self.file.cluster_id)
     }
 
-    /// Tells which APIs servers in the cluster serve, and keeps the APIServices of the masters' own.
+    /// Starts the tasks that track aggregated APIs and maintain the APIServices of the built-in APIs.
     fn aggregator(
         &self,
         registry: &Registry,
-        dialler: &Dialler,
-        (tasks, watched): (&TaskTracker, &mut Tasks),
+        dialler: &Dialer,
+        (tasks, monitored_tasks): (&TaskTracker, &mut Tasks),
         shutdown: &CancellationToken,
     ) -> Aggregator {
         let aggregator = Aggregator::default();
-        let parts = Follow {
+        let parts = WatcherDeps {
             registry: registry.clone(),
             leadership: self.store.leadership(),
             dialler: dialler.clone(),
             proxy: self.pki.front_proxy.clone(),
         };
-        let following = tasks.spawn(aggregation::follow(parts, aggregator.clone(), shutdown.clone()));
-        watched.insert(Task::Aggregator, following.abort_handle());
-        let keeping = tasks.spawn(aggregation::keep(registry.clone(), self.store.leadership(), shutdown.clone()));
-        watched.insert(Task::ApiServices, keeping.abort_handle());
+        let discovery_task = tasks.spawn(aggregation::watch_api_services(parts, aggregator.clone(), shutdown.clone()));
+        monitored_tasks.insert(Task::Aggregator, discovery_task.abort_handle());
+        let api_services_task =
+            tasks.spawn(aggregation::run_autoregister(registry.clone(), self.store.leadership(), shutdown.clone()));
+        monitored_tasks.insert(Task::ApiServices, api_services_task.abort_handle());
         aggregator
     }
 
     fn rest(&self, state: RestState, authorizer: &Arc<dyn Authorizer>, tasks: Tasks) -> Router {
         let (store, cache) = (self.store.clone(), self.cache.clone());
-        let health = HealthPages::of(Health { store, cache, tasks, log: Arc::default() });
-        let levels = Metrics::of_service_levels(authorizer.clone(), |registry| health.register(registry));
-        cluster_id::named(health.router(), &self.file.cluster_id).merge(levels.router()).merge(rest::router(state))
+        let health = HealthEndpoints::new(Health { store, cache, tasks, log: Arc::default() });
+        let levels = Metrics::slis(authorizer.clone(), |registry| health.register(registry));
+        cluster_id::with_header(health.router(), &self.file.cluster_id)
+            .merge(levels.router())
+            .merge(rest::router(state))
     }
 }
 
-fn reports(hub: &NodeHub) -> Arc<NodeReports> {
+fn node_reports(hub: &NodeHub) -> Arc<NodeReports> {
     let hub = hub.clone();
     Arc::new(move |node: &str, wanted: Option<UsageWanted>| match wanted {
         Some(wanted) => hub.report_in_detail(node, wanted),

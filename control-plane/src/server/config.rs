@@ -1,84 +1,85 @@
-//! What a master is told at its start. Everything has a default except its name, data directory and address.
+//! The startup configuration of a master. Everything has a default except the name, data directory and address.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
-use xebec_api::family::Cidrs;
-use xebec_api::network_settings::Encryption;
+use xebec_apiserver::audit::AuditConfig;
+use xebec_apiserver::authn::service_account::Issuers;
+use xebec_apiserver::cache::Limits;
+use xebec_model::networking::family::Cidrs;
+use xebec_model::settings::network_settings::Encryption;
 use xebec_proto::endpoint::{API_PORT, Endpoint};
 use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::token::JoinToken;
 pub use xebec_store::Timing;
 
-use crate::audit::AuditConfig;
-use crate::authn::service_account::Issuers;
-use crate::cache::Limits;
 use crate::cluster::quota::QuotaSetting;
 use crate::cluster::snapshots::SnapshotConfig;
 
-/// The port of the Raft peers.
-pub const PEER_PORT: u16 = xebec_api::reserved_ports::RAFT;
+/// The default Raft port.
+pub const PEER_PORT: u16 = xebec_model::networking::reserved_ports::RAFT;
 
-/// A running cluster to join, and the invitation.
+/// A running cluster to join, and the token for it.
 #[derive(Clone, Debug)]
 pub struct Join {
-    /// Any master.
+    /// The address of any master.
     pub server: Endpoint,
-    /// With role `server`.
+    /// A join token with the role `server`.
     pub token: JoinToken,
 }
 
-/// How a master is to run. A master that was started before takes cluster, name and addresses from its data directory, so only
-/// `data_dir` and the listeners matter then, and ranges of IPv6, which a cluster may get later.
+/// The configuration of a master. On a restart, the cluster, name and addresses come from the data directory. Only
+/// `data_dir`, the listeners and the IPv6 CIDRs (which can be added to a cluster later) then apply.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// Unique among the masters; a DNS label.
     pub name: String,
-    /// Certificates, keys, log, checkpoint. Created with mode 0700.
+    /// Holds certificates, keys, the Raft log and the checkpoint. Created with mode 0700.
     pub data_dir: PathBuf,
-    /// Where gRPC and REST are served. Port 0 takes a free one at the first start, and the same one later.
+    /// The address for gRPC and REST. Port 0 picks a free port on the first start and reuses it later.
     pub listen: SocketAddr,
-    /// Where the other masters' Raft is served. Port 0 as above.
+    /// The address for Raft traffic from other masters. Port 0 works as for `listen`.
     pub peer_listen: SocketAddr,
-    /// Where the others reach this master: IP address or DNS name, without port.
+    /// The IP address or DNS name at which others reach this master, without a port.
     pub advertise_address: String,
-    /// Start a new cluster when the data directory holds none.
+    /// Whether to create a new cluster if the data directory holds none.
     pub cluster_init: bool,
-    /// Join this cluster when the data directory holds none.
+    /// The cluster to join if the data directory holds none.
     pub join: Option<Join>,
-    /// Pods' addresses; each node gets a /24, and a /64 of IPv6. Taken from the cluster when joining.
+    /// The pod CIDRs. Each node gets an IPv4 /24 and an IPv6 /64. Taken from the cluster when joining.
     pub cluster_cidr: Cidrs,
-    /// Services' addresses. Taken from the cluster when joining.
+    /// The Service CIDRs. Taken from the cluster when joining.
     pub service_cidr: Cidrs,
-    /// Set for the whole cluster when this master starts. Without it, what is set stays.
+    /// Applied to the whole cluster when this master starts. `None` leaves the current setting unchanged.
     pub network_encryption: Option<Encryption>,
-    /// More names and addresses for the serving certificate.
+    /// Additional names and addresses for the serving certificate.
     pub extra_sans: Vec<String>,
     /// The issuer of ServiceAccount tokens, and where its public keys are published.
     pub service_account_issuers: Issuers,
-    /// How often nodes say that they live.
+    /// How often nodes send heartbeats.
     pub node_heartbeat_interval: HeartbeatInterval,
-    /// How long a node may be silent before it is NotReady.
+    /// How long a node may send no heartbeat before it is NotReady.
     pub node_monitor_grace: Duration,
-    /// How long pods stay on a node that is not reachable.
+    /// How long pods stay on an unreachable node.
     pub unreachable_toleration: Duration,
-    /// How often the leading master shows itself, and how long the others wait for it.
+    /// The Raft heartbeat interval and election timeout.
     pub timing: Timing,
-    /// Requests at once, long-running ones apart; above it callers are told to come back (429).
+    /// The maximum number of concurrent requests, excluding long-running ones. Further requests get 429.
     pub max_requests: usize,
-    /// Watches, logs and exec at once, and as many sessions of nodes; above it 429.
+    /// The maximum number of concurrent watch, log and exec streams, and separately of node sessions. Further ones
+    /// get 429.
     pub max_streams: usize,
-    /// TCP connections at once; above it new ones are closed.
+    /// The maximum number of TCP connections. Further ones are closed.
     pub max_connections: usize,
-    /// How many changes of each kind are kept for watches. Who is further behind is told to list again.
+    /// How many changes of each kind are retained for watches. A client that is further behind must relist.
     pub history: Limits,
-    /// Where requests are recorded, and how much of that is kept.
+    /// The location and retention of the audit log.
     pub audit: AuditConfig,
-    /// When the state is saved, where to, and how much of that is kept.
+    /// The schedule, location and retention of snapshots.
     pub snapshots: SnapshotConfig,
-    /// How large the state may become.
+    /// The size limit of the store.
     pub store_quota: QuotaSetting,
 }
 
@@ -123,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_readme_names_the_ports_that_are_used() {
+    fn readme_lists_the_default_ports() {
         let readme = include_str!("../../../README.md");
         assert!(readme.contains(&format!("TCP {API_PORT} and {PEER_PORT}")));
     }

@@ -1,115 +1,120 @@
-//! After a disaster, on a stopped master's data directory: recovering a cluster from it, or restoring an exported state.
+//! Disaster recovery on the data directory of a stopped master: recovers a cluster from the master's own state, or
+//! restores a snapshot.
 //!
-//! Both begin a new cluster of one member, under a new id, with the old authorities: kubeconfigs, node certificates and join
-//! tokens go on being good. The old cluster's id is remembered as superseded, so that its other masters, when they start,
-//! find out and join (`membership_check.rs`). `master.json` is written last; if a crash comes before that, the same command does it
-//! again.
+//! Both create a single-member cluster with a new id and the old CAs, so kubeconfigs, node certificates and join tokens
+//! stay valid. The old cluster id is recorded as superseded; the other masters detect that when they start, and join
+//! the new cluster (`startup::membership_check`). `master.json` is written last, so after a crash the same command can
+//! be run again.
 //!
-//! Neither command replaces a master while the others can go on as the old cluster. A snapshot that is restored at an address which that
-//! cluster does not use is an independent copy.
+//! Neither command replaces a master while the old cluster can still reach a quorum. A snapshot restored at an address
+//! that the old cluster does not use is an independent copy.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use xebec_apiserver::cache::keys;
+use xebec_apiserver::encryption;
+use xebec_apiserver::encryption::KeyId;
 use xebec_proto::v1::ClusterStatusResponse;
-use xebec_store::{Member, Rebuild, SavedState};
-pub use xebec_store::{Summary, Usage};
+pub use xebec_store::{KeyUsage, StateSummary};
+use xebec_store::{Member, RebuildOptions, SavedState};
 
 use super::config::ServerConfig;
 use super::error::ServerError;
 use super::master_file::{Ipv6Cidrs, MasterFile, Phase};
-use super::{identity, membership_check, networks};
-use crate::cache::keys;
+use super::startup::{identity, membership_check, networks};
 use crate::cluster::peers::MasterClient;
-use crate::cluster::recovery::{majority_with_us, majority_without_us};
-use crate::encryption::{self, KeyId};
+use crate::cluster::recovery::{quorum_with_self, quorum_without_self};
+pub use crate::compat::deprecated_server_disaster_aliases::*;
 use crate::pki::{Pki, secrets_keys, tls};
 
-/// More revisions than any cluster makes between an export and its loss. They still fit exactly into the numbers of every
-/// JSON reader, after a million disasters.
+/// More revisions than any cluster creates between a snapshot and its loss. Even after a million recoveries, revisions
+/// stay exactly representable in every JSON parser.
 const SKIPPED_REVISIONS: u64 = 1_000_000_000;
 
-/// What came of it.
+/// The result of a recovery or restore.
 #[derive(Clone, Debug)]
 pub struct RecoveredCluster {
-    /// What the state held.
-    pub summary: Summary,
+    /// A summary of the recovered state.
+    pub summary: StateSummary,
     /// The new cluster's id.
     pub cluster_id: String,
-    /// The newest revision now.
+    /// The current revision of the new cluster.
     pub revision: u64,
     /// This master's name.
     pub name: String,
 }
 
-/// What is in an exported file.
+/// The contents of a snapshot file.
 #[derive(Clone, Debug)]
-pub struct Contents {
-    /// The state, by resource.
-    pub summary: Summary,
-    /// The keys that its Secrets are encrypted with; a restore needs them.
+pub struct SnapshotContents {
+    /// A summary of the state, by resource.
+    pub summary: StateSummary,
+    /// The keys with which the snapshot's Secrets are encrypted. A restore needs them.
     pub secrets_keys: Vec<KeyId>,
 }
 
-/// What a restore is told beyond the file, where the data directory does not say it.
+/// Settings for a restore that neither the snapshot nor the data directory provides.
 #[derive(Clone, Debug)]
 pub struct RestoreOptions {
-    /// This master's data directory; its store, if it has one, is kept beside the new one.
+    /// This master's data directory. An existing store is retained next to the new one.
     pub data_dir: PathBuf,
-    /// A directory with the authorities (`<data-dir>/pki` of any old master); not needed if the data directory has them.
+    /// A directory with the CAs (`<data-dir>/pki` of any old master). Not needed if the data directory has them.
     pub pki: Option<PathBuf>,
     /// Used if the data directory has no `master.json`.
     pub config: ServerConfig,
 }
 
-/// What is in an exported file: each checksum is compared. Keys are grouped by resource.
-pub fn inspect(file: &Path) -> Result<Contents, ServerError> {
-    let saved = read(file)?;
-    let needed = encryption::needed(saved.state(), keys::SECRETS)?;
-    Ok(Contents { summary: saved.summary(resource_of), secrets_keys: needed.into_iter().collect() })
+/// Verifies all checksums of a snapshot file and summarizes its keys by resource.
+pub fn inspect(file: &Path) -> Result<SnapshotContents, ServerError> {
+    let snapshot = read(file)?;
+    let needed = encryption::required_keys(snapshot.state(), keys::SECRETS)?;
+    Ok(SnapshotContents { summary: snapshot.summary(resource_of), secrets_keys: needed.into_iter().collect() })
 }
 
 fn read(file: &Path) -> Result<SavedState, ServerError> {
     SavedState::read(file).map_err(|source| ServerError::Store { operation: "read the snapshot", source })
 }
 
-/// Makes a stopped master's own state a cluster of one, writable as soon as it starts. Refused while it could go on with those
-/// that answer.
+/// Turns the state of a stopped master into a single-member cluster that is writable as soon as it starts. Fails if
+/// this master and the reachable ones still form a quorum.
 pub async fn recover(data_dir: &Path) -> Result<RecoveredCluster, ServerError> {
     let file = MasterFile::load(data_dir)?.ok_or_else(|| ServerError::NoCluster { path: data_dir.to_owned() })?;
     let masters = MasterClient::new(tls::api_client(&Pki::load(data_dir)?)?);
-    let answers = masters.ask_all(&membership_check::known_others(data_dir, &file.api_address())?).await;
-    match majority_with_us(&answers, &file.cluster_id) {
+    let responses = masters.query_statuses(&membership_check::known_others(data_dir, &file.api_address())?).await;
+    match quorum_with_self(&responses, &file.cluster_id) {
         Some(masters) => Err(ServerError::NotLost { masters }),
-        None => recover_now(data_dir, file).await,
+        None => force_recover(data_dir, file).await,
     }
 }
 
-/// The same, whoever answers.
-pub(super) async fn recover_now(data_dir: &Path, file: MasterFile) -> Result<RecoveredCluster, ServerError> {
-    let to = rebuild(data_dir, &file);
-    let summary =
-        xebec_store::recover(&to).await.map_err(|source| ServerError::Store { operation: "be recovered", source })?;
-    begin(file, to, summary, data_dir)
+/// Like [`recover`], but without checking the other masters.
+pub(super) async fn force_recover(data_dir: &Path, file: MasterFile) -> Result<RecoveredCluster, ServerError> {
+    let target = rebuild_options(data_dir, &file);
+    let summary = xebec_store::recover(&target)
+        .await
+        .map_err(|source| ServerError::Store { operation: "be recovered", source })?;
+    commit_new_cluster(file, target, summary, data_dir)
 }
 
-/// Makes an exported state a cluster of one. Refused while this master's address belongs to a cluster whose majority runs.
+/// Restores a snapshot as a single-member cluster. Fails if this master's address belongs to a cluster that still has a
+/// quorum.
 pub async fn restore(from: &Path, options: &RestoreOptions) -> Result<RecoveredCluster, ServerError> {
     restore_and_report(from, options).await.map(|(restored, _)| restored)
 }
 
-/// The same, and the names of the old cluster's masters that go on running beside the copy.
+/// Like [`restore`], but also returns the names of the old cluster's masters that keep running alongside the copy.
 pub async fn restore_and_report(
     from: &Path,
     options: &RestoreOptions,
 ) -> Result<(RecoveredCluster, Vec<String>), ServerError> {
     let data_dir = &options.data_dir;
-    let saved = read(from)?;
-    check_keys(&saved, options)?;
+    let snapshot = read(from)?;
+    check_keys(&snapshot, options)?;
     let file = match MasterFile::load(data_dir)? {
         Some(file) => file,
-        None => describe(&options.config)?,
+        None => new_master_file(&options.config)?,
     };
     if let Some(source) = &options.pki {
         let config = ServerConfig {
@@ -117,61 +122,69 @@ pub async fn restore_and_report(
             advertise_address: file.advertise_address.clone(),
             ..options.config.clone()
         };
-        Pki::take_over(data_dir, source, &identity::names(&config, &file), Timestamp::now())?;
+        Pki::restore_from(data_dir, source, &identity::names(&config, &file), Timestamp::now())?;
     }
-    let answers = ask_old_masters(data_dir, &file, &saved).await?;
-    let (ours, unrelated): (Vec<_>, Vec<_>) = answers.into_iter().partition(|answer| lists(answer, &file));
-    if let Some(masters) = ours.iter().find_map(|answer| majority_without_us(&ours, &answer.cluster_id)) {
+    let responses = query_old_masters(data_dir, &file, &snapshot).await?;
+    let (same_cluster, unrelated): (Vec<_>, Vec<_>) =
+        responses.into_iter().partition(|response| has_member_at_our_address(response, &file));
+    if let Some(masters) =
+        same_cluster.iter().find_map(|response| quorum_without_self(&same_cluster, &response.cluster_id))
+    {
         return Err(ServerError::StillRunning { masters });
     }
-    let to = rebuild(data_dir, &file);
-    let summary = saved.restore(&to).await.map_err(|source| ServerError::Store { operation: "be restored", source })?;
-    Ok((begin(file, to, summary, data_dir)?, unrelated.into_iter().map(|answer| answer.answered_by).collect()))
+    let target = rebuild_options(data_dir, &file);
+    let summary =
+        snapshot.restore(&target).await.map_err(|source| ServerError::Store { operation: "be restored", source })?;
+    Ok((
+        commit_new_cluster(file, target, summary, data_dir)?,
+        unrelated.into_iter().map(|response| response.answered_by).collect(),
+    ))
 }
 
-/// Asks the masters that the snapshot or this data directory knows, and those that have joined them since.
-async fn ask_old_masters(
+/// Queries the status of the masters listed in the snapshot or the data directory, and of any that have joined them
+/// since.
+async fn query_old_masters(
     data_dir: &Path,
     file: &MasterFile,
-    saved: &SavedState,
+    snapshot: &SavedState,
 ) -> Result<Vec<ClusterStatusResponse>, ServerError> {
     let (masters, own) = (MasterClient::new(tls::api_client(&Pki::load(data_dir)?)?), file.api_address());
     // A damaged list must not prevent the restore that repairs this master.
     let mut known = membership_check::known_others(data_dir, &own).unwrap_or_default();
-    known.extend(saved.summary(|_| String::new()).members.into_iter().map(|member| member.api_address));
+    known.extend(snapshot.summary(|_| String::new()).members.into_iter().map(|member| member.api_address));
     let known: BTreeSet<String> = known.into_iter().filter(|address| *address != own).collect();
-    let mut answers = masters.ask_all(&known.iter().cloned().collect::<Vec<_>>()).await;
-    let newer = answers.iter().flat_map(membership_check::api_addresses);
+    let mut responses = masters.query_statuses(&known.iter().cloned().collect::<Vec<_>>()).await;
+    let newer = responses.iter().flat_map(membership_check::api_addresses);
     let newer: BTreeSet<String> = newer.filter(|address| *address != own && !known.contains(address)).collect();
-    answers.extend(masters.ask_all(&newer.into_iter().collect::<Vec<_>>()).await);
-    Ok(answers)
+    responses.extend(masters.query_statuses(&newer.into_iter().collect::<Vec<_>>()).await);
+    Ok(responses)
 }
 
-/// Whether the master that answers has a member at this one's address.
-fn lists(answer: &ClusterStatusResponse, file: &MasterFile) -> bool {
-    membership_check::api_addresses(answer).contains(&file.api_address())
+/// Whether the responding master's cluster has a member at this master's address.
+fn has_member_at_our_address(response: &ClusterStatusResponse, file: &MasterFile) -> bool {
+    membership_check::api_addresses(response).contains(&file.api_address())
 }
 
-/// Refuses, before anything is changed, a state whose Secrets could not be read.
-fn check_keys(saved: &SavedState, options: &RestoreOptions) -> Result<(), ServerError> {
+/// Fails, before anything is changed, if keys for the snapshot's Secrets are missing.
+fn check_keys(snapshot: &SavedState, options: &RestoreOptions) -> Result<(), ServerError> {
     let directory = options.pki.clone().unwrap_or_else(|| options.data_dir.join("pki"));
-    // Without any authorities, more is missing than keys.
+    // Without the directory the CAs are missing too, which is a different error.
     if !directory.exists() {
         return Ok(());
     }
-    let missing = &encryption::needed(saved.state(), keys::SECRETS)? - &secrets_keys::load(&directory)?.ids();
+    let missing = &encryption::required_keys(snapshot.state(), keys::SECRETS)? - &secrets_keys::load(&directory)?.ids();
     if missing.is_empty() {
         return Ok(());
     }
     Err(ServerError::SecretsKeys { keys: missing.into_iter().collect(), directory })
 }
 
-fn rebuild(data_dir: &Path, file: &MasterFile) -> Rebuild {
-    Rebuild {
+fn rebuild_options(data_dir: &Path, file: &MasterFile) -> RebuildOptions {
+    RebuildOptions {
         data_dir: data_dir.join("store"),
         cluster_id: uuid::Uuid::new_v4().to_string(),
         member: Member {
-            id: identity::fresh_id(),
+            id: identity::random_member_id(),
             name: file.name.clone(),
             peer_address: file.peer_address(),
             api_address: file.api_address(),
@@ -180,10 +193,10 @@ fn rebuild(data_dir: &Path, file: &MasterFile) -> Rebuild {
     }
 }
 
-fn begin(
+fn commit_new_cluster(
     mut file: MasterFile,
-    to: Rebuild,
-    summary: Summary,
+    target: RebuildOptions,
+    summary: StateSummary,
     data_dir: &Path,
 ) -> Result<RecoveredCluster, ServerError> {
     for old in [file.cluster_id.clone(), summary.cluster_id.clone()] {
@@ -191,22 +204,22 @@ fn begin(
             file.supersedes.push(old);
         }
     }
-    file.cluster_id.clone_from(&to.cluster_id);
-    file.node_id = to.member.id;
+    file.cluster_id.clone_from(&target.cluster_id);
+    file.node_id = target.member.id;
     file.phase = Phase::Member;
     file.save(data_dir)?;
-    let revision = summary.revision + to.skip_revisions;
-    Ok(RecoveredCluster { summary, cluster_id: to.cluster_id, revision, name: file.name })
+    let revision = summary.revision + target.skip_revisions;
+    Ok(RecoveredCluster { summary, cluster_id: target.cluster_id, revision, name: file.name })
 }
 
-/// A master that has never been.
-fn describe(config: &ServerConfig) -> Result<MasterFile, ServerError> {
+/// Builds the `master.json` for a data directory that has none.
+fn new_master_file(config: &ServerConfig) -> Result<MasterFile, ServerError> {
     identity::check(config)?;
     networks::check(&config.cluster_cidr, &config.service_cidr)?;
-    let [listen, peer_listen] = identity::listens(config);
+    let [listen, peer_listen] = identity::listen_addresses(config);
     Ok(MasterFile {
         cluster_id: String::new(),
-        node_id: identity::fresh_id(),
+        node_id: identity::random_member_id(),
         name: config.name.clone(),
         phase: Phase::Member,
         listen,
@@ -214,12 +227,12 @@ fn describe(config: &ServerConfig) -> Result<MasterFile, ServerError> {
         advertise_address: config.advertise_address.clone(),
         cluster_cidr: config.cluster_cidr.v4,
         service_cidr: config.service_cidr.v4,
-        ipv6: Ipv6Cidrs::of(&config.cluster_cidr, &config.service_cidr),
+        ipv6: Ipv6Cidrs::from_cidrs(&config.cluster_cidr, &config.service_cidr),
         supersedes: Vec::new(),
     })
 }
 
-/// `/registry/<group>/<resource>/…` is of `<resource>.<group>`, as kubectl names it.
+/// Maps the key `/registry/<group>/<resource>/…` to `<resource>.<group>`, as kubectl names it.
 fn resource_of(key: &[u8]) -> String {
     let text = String::from_utf8_lossy(key);
     let parts: Vec<&str> = text.split('/').collect();

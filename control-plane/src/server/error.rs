@@ -1,241 +1,193 @@
-//! Why a master does not start.
+//! The errors that keep a master from starting.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use xebec_api::family::Family;
+use xebec_apiserver::authn::jwt::KeyError;
+use xebec_apiserver::encryption::{KeyId, PolicyError};
+use xebec_model::networking::family::Family;
 use xebec_proto::join::JoinError;
 use xebec_proto::tls::TlsError;
 use xebec_store::StoreError;
 
-use crate::authn::jwt::KeyError;
 use crate::bootstrap::tokens::TokensError;
-use crate::encryption::{KeyId, PolicyError};
 use crate::pki::PkiError;
 
-/// A master could not be started.
+/// An error while starting a master.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// The data directory is empty, and nothing says which cluster to be in.
-    #[error("{} holds no cluster: start a new one with --cluster-init, or join one with --server and --token", path.display())]
-    NoCluster {
-        /// The data directory.
-        path: PathBuf,
-    },
-    /// A new cluster and one to join, both.
-    #[error("--cluster-init starts a new cluster, --server joins one: give one of both")]
+    /// The data directory is empty, and no flag selects a cluster.
+    #[error("{} holds no cluster: create one with --cluster-init, or join one with --server and --token", path.display())]
+    NoCluster { path: PathBuf },
+    #[error("--cluster-init and --server are mutually exclusive: the first creates a cluster, the second joins one")]
     Ambiguous,
-    /// The name cannot be in certificates and addresses.
-    #[error(
-        "{name:?} cannot be the name of a master: it must be a DNS name of lower-case letters, digits, `-` and `.`"
-    )]
-    Name {
-        /// As it was given.
-        name: String,
-    },
-    /// The addresses for pods or services cannot be used.
+    /// The name is not valid in certificates and addresses.
+    #[error("invalid master name {name:?}: must be a DNS name of lower-case letters, digits, `-` and `.`")]
+    Name { name: String },
+    /// The pod or Service CIDR is invalid.
     #[error("{what} {cidr} cannot be used: {reason}")]
     Network {
         /// `cluster CIDR` or `service CIDR`.
         what: &'static str,
-        /// As it was given.
         cidr: String,
-        /// What is wrong with it.
         reason: &'static str,
     },
-    /// A cluster keeps the ranges that it has.
-    #[error("{what} {given} is not the cluster's, which is {known} and stays")]
+    /// The CIDRs of a cluster are immutable.
+    #[error("{what} {given} differs from the cluster's {known}, which cannot be changed")]
     OtherNetwork {
         /// `cluster CIDR` or `service CIDR`.
         what: &'static str,
-        /// As it was given.
+        /// The configured value.
         given: String,
-        /// What the cluster has.
+        /// The cluster's current value.
         known: String,
     },
-    /// The store holds ranges of IPv6 that this release cannot read.
-    #[error("the store's record {place} cannot be read: was it written by a newer release?")]
+    /// The store holds IPv6 CIDRs that this release cannot decode.
+    #[error("failed to decode the store record {place}; it may have been written by a newer release")]
     Ipv6Record {
-        /// Which.
         place: &'static str,
-        /// What is wrong with it.
         #[source]
         source: serde_json::Error,
     },
-    /// Others would be told an address that nobody can dial.
+    /// The advertise address is not a valid destination.
     #[error(
-        "{address:?} cannot be dialled by the other masters: give --advertise-address an IP address or DNS name of this machine"
+        "other masters cannot connect to {address:?}: set --advertise-address to an IP address or DNS name of \
+         this machine"
     )]
-    Advertise {
-        /// As it was given.
-        address: String,
-    },
-    /// No pod would reach the API.
+    Advertise { address: String },
+    /// Pods could not reach the API server at the advertise address.
     #[error(
-        "a new cluster cannot begin with a master at {address}: pods reach masters over {} only, so give an {} address of this machine",
+        "cannot create a cluster with a master at {address}: pods reach masters over {} only, so use an {} \
+         address of this machine",
         family.name(), family.name()
     )]
     AdvertiseFamily {
-        /// As it was given.
         address: IpAddr,
-        /// That of the cluster's first addresses.
+        /// The cluster's primary address family.
         family: Family,
     },
-    /// Nothing may happen that is not recorded, if it is to be.
-    #[error("cannot keep audit records; --audit-log-path says where, `none` does without")]
+    /// If auditing is enabled, the master must not serve without it.
+    #[error("cannot open the audit log; set --audit-log-path to another path, or to `none` to disable auditing")]
     Audit {
-        /// As the system said it.
         #[source]
         source: io::Error,
     },
-    /// A port could not be opened.
     #[error("cannot listen on {address}")]
     Listen {
-        /// Where.
         address: SocketAddr,
-        /// As the system said it.
         #[source]
         source: io::Error,
     },
-    /// The system has no threads for nodes' sessions.
-    #[error("cannot start the threads for the sessions of nodes")]
+    #[error("cannot start the threads for node sessions")]
     Threads {
-        /// As the system said it.
         #[source]
         source: io::Error,
     },
-    /// What an earlier start has left is damaged.
+    /// A file written by an earlier start is corrupt.
     #[error("{} cannot be read", path.display())]
     MasterFile {
-        /// Which file.
         path: PathBuf,
-        /// What is wrong with it.
         #[source]
         source: serde_json::Error,
     },
-    /// Certificates or their files.
     #[error(transparent)]
     Pki(#[from] PkiError),
-    /// The key that tokens of service accounts are signed with.
+    /// The key that signs ServiceAccount tokens is unusable.
     #[error("pki/service-account.key cannot be used")]
     ServiceAccountKey(#[from] KeyError),
-    /// Without their keys, all Secrets would seem to be gone.
+    /// Without these keys, all Secrets would appear to be deleted.
     #[error(
-        "the Secrets are encrypted with {}, which {} does not have; copy it there from `pki/` of another master, or from the copy \
-         of `pki/` that is kept with the backups",
-        files(keys), directory.display()
+        "the Secrets are encrypted with {}, which is missing from {}; copy it from `pki/` of another master, \
+         or from the copy of `pki/` stored with the backups",
+        key_file_names(keys), directory.display()
     )]
     SecretsKeys {
-        /// Those that are missing.
+        /// The missing keys.
         keys: Vec<KeyId>,
-        /// Where they should be.
+        /// The directory that should contain them.
         directory: PathBuf,
     },
-    /// What the store says of encrypted Secrets.
+    /// The store's encryption policy for Secrets is unusable.
     #[error(transparent)]
     SecretsPolicy(#[from] PolicyError),
-    /// TLS could not be set up.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The token or the cluster's address led nowhere.
+    /// The join failed because of the token or the server address.
     #[error("cannot join the cluster")]
     Join(#[from] JoinError),
-    /// The cluster gave certificates, and then did not take this master as a member.
-    #[error("the cluster did not take this master as a member: {}", status.message())]
-    AddMember {
-        /// Its answer.
-        status: Box<tonic::Status>,
-    },
-    /// It was removed.
+    /// The cluster issued certificates, but then did not add this master as a member.
+    #[error("the cluster did not add this master as a member: {}", status.message())]
+    AddMember { status: Box<tonic::Status> },
     #[error(
-        "this master was removed from its cluster and does not serve any more; to join again, make a token on another \
+        "this master was removed from its cluster and no longer serves; to rejoin, create a token on another \
          master (`xebec token create --role server`) and start with --server and --token, or empty {}",
         path.display()
     )]
-    Removed {
-        /// The data directory.
-        path: PathBuf,
-    },
-    /// A member without its memory.
+    Removed { path: PathBuf },
+    /// The master is a Raft member, but its store is empty.
     #[error(
-        "{} has lost what this master has acknowledged as a member, so it must not vote under its old id; on another \
-         master, remove it (`xebec cluster remove-member {name}`) and make a token (`xebec token create --role server`), \
-         then empty {} and join",
+        "{} has lost data that this master acknowledged as a member, so it must not vote under its old id; on \
+         another master, remove it (`xebec cluster remove-member {name}`) and create a token (`xebec token \
+         create --role server`), then empty {} and join again",
         store.display(), data_dir.display()
     )]
-    Emptied {
-        /// The store's directory.
-        store: PathBuf,
-        /// The data directory.
-        data_dir: PathBuf,
-        /// This master's name.
-        name: String,
-    },
-    /// The store is damaged, and there is no majority to make it new from.
+    Emptied { store: PathBuf, data_dir: PathBuf, name: String },
+    /// The store is damaged, and no quorum is available to rebuild it from.
     #[error(
-        "{} is damaged ({reason}), so this master does not serve. It joins the others anew by itself when a majority of them \
-         answers, and none does: {obstacle}. Start the others, then this master again. If they are lost, recover from a master \
-         whose disk is good (`xebec cluster recover`), or from a saved state (`xebec snapshot restore`)",
+        "{} is damaged ({reason}), so this master cannot serve. It rejoins automatically if a majority of the \
+         masters responds, but that is not the case: {obstacle}. Start the others, then restart this master. \
+         If they are lost, recover from a master with an intact disk (`xebec cluster recover`), or from a \
+         snapshot (`xebec snapshot restore`)",
         path.display()
     )]
     Damaged {
-        /// The file or directory.
+        /// The damaged file or directory.
         path: PathBuf,
-        /// What is wrong with it.
         reason: String,
-        /// What the others have answered.
+        /// Why the other masters cannot rebuild this one.
         obstacle: String,
     },
-    /// Nothing is lost.
+    /// A recovery was requested although the cluster can still reach a quorum.
     #[error(
-        "the cluster is not lost: with this master, {} are a majority of its masters; start this one as it is. If they are \
-         not to go on, stop them first",
+        "the cluster is not lost: this master and {} form a majority; start this master normally. To recover \
+         anyway, stop the others first",
         masters.join(" and ")
     )]
     NotLost {
-        /// The names of those that answer.
+        /// The names of the masters that responded.
         masters: Vec<String>,
     },
-    /// A restored master would run beside the cluster that it is to replace.
+    /// A restored master would run alongside the cluster that it is meant to replace.
     #[error(
         "the cluster still runs on {}, and would accept writes that the restore then discards: stop all masters first \
          (systemctl stop xebec-server). To replace only this master, remove it and join it again instead",
         masters.join(" and ")
     )]
     StillRunning {
-        /// The names of those that answer.
+        /// The names of the masters that responded.
         masters: Vec<String>,
     },
-    /// A file or directory could not be moved.
     #[error("cannot move {} aside", path.display())]
     Move {
-        /// Which.
         path: PathBuf,
-        /// As the system said it.
         #[source]
         source: io::Error,
     },
-    /// The store.
     #[error("the store cannot {operation}")]
     Store {
-        /// What it was to do.
+        /// The operation that failed, as a verb phrase.
         operation: &'static str,
-        /// Its answer.
         #[source]
         source: StoreError,
     },
-    /// The first join tokens.
-    #[error("cannot make the first join tokens")]
+    #[error("cannot create the initial join tokens")]
     Tokens(#[from] TokensError),
-    /// A new cluster's first master leads it within a second, or something is wrong.
-    #[error("the new cluster has no leader and no first objects after {seconds} s")]
-    NoLeader {
-        /// How long was waited.
-        seconds: u64,
-    },
+    /// The first master of a new cluster normally becomes the leader within a second.
+    #[error("the new cluster has no leader and no default objects after {seconds} s")]
+    NoLeader { seconds: u64 },
 }
 
-fn files(keys: &[KeyId]) -> String {
+fn key_file_names(keys: &[KeyId]) -> String {
     keys.iter().map(|id| format!("secrets-{id}.key")).collect::<Vec<_>>().join(" and ")
 }

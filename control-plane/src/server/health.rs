@@ -1,4 +1,4 @@
-//! Whether the parts of this master work, and whether it can answer for the cluster.
+//! Checks whether this master's components are alive, and whether it is ready to serve.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
@@ -7,136 +7,137 @@ use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use tokio::task::AbortHandle;
-use xebec_api::kinds::NAMESPACE;
+use xebec_apiserver::cache::Cache;
+use xebec_kinds::kinds::NAMESPACE;
 use xebec_store::Store;
 
-use crate::cache::Cache;
+pub use crate::compat::deprecated_server_health_aliases::*;
 
-/// What a check looks at.
+/// The subject of a health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// Standard error, which takes the log.
+    /// Standard error, to which logs are written.
     Log,
-    /// The store.
     Store,
-    /// The cluster's state, which the store hands on.
+    /// The watch cache, which the store feeds.
     Cache,
-    /// What works in the background.
+    /// A background task.
     Task(Task),
 }
 
-/// A task that a master has for as long as it runs, whether it leads or not.
+/// A task that runs for the master's whole lifetime, whether or not it is the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Task {
-    /// Keeps what every cluster has: namespaces, priority classes, the masters' Service, and by which authorities they are known.
+    /// Maintains the default objects: namespaces, priority classes, the `kubernetes` Service, and the ConfigMap with
+    /// the cluster's CAs.
     DefaultObjects,
     /// Controllers and the scheduler.
     Controllers,
-    /// Follows the servers of aggregated APIs.
+    /// Tracks aggregated API servers.
     Aggregator,
-    /// Keeps the APIServices of what masters serve themselves.
+    /// Maintains the APIServices of the built-in APIs.
     ApiServices,
 }
 
-/// By which it is seen whether they run.
+/// The handles used to check that tasks are still running.
 pub type Tasks = BTreeMap<Task, AbortHandle>;
 
-/// What is asked of a part.
+/// The kind of health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
-    /// Does it work? If not, a restart may help; that other masters are missing is no reason for one.
+pub enum CheckKind {
+    /// Whether the component works. If not, a restart may help; unreachable masters are no reason for a restart.
     Alive,
-    /// Has it what it needs to answer for the cluster?
+    /// Whether the component has everything that it needs to serve requests.
     Ready,
 }
 
-/// What health is judged by.
+/// The inputs of the health checks.
 #[derive(Clone)]
 pub struct Health {
-    /// Whether somebody leads.
+    /// Reports whether there is a leader.
     pub store: Store,
-    /// Whether the cluster's state is here.
+    /// Reports whether the cluster state is loaded.
     pub cache: Arc<Cache>,
-    /// Whether they run.
     pub tasks: Tasks,
-    /// Whether somebody reads what this master logs.
-    pub log: Arc<LogReader>,
+    pub log: Arc<LogMonitor>,
 }
 
-/// Who reads standard error. A busy one may be late for a moment.
+/// Detects that the reader of standard error is stuck. A busy reader may lag briefly.
 #[derive(Default)]
-pub struct LogReader {
-    late_since: Mutex<Option<Instant>>,
+pub struct LogMonitor {
+    blocked_since: Mutex<Option<Instant>>,
 }
 
-impl LogReader {
-    const PATIENCE: Duration = Duration::from_secs(30);
+impl LogMonitor {
+    const BLOCKED_TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// Whether it has been late whenever somebody looked, for long.
-    fn is_gone(&self, is_late: bool, now: Instant) -> bool {
-        let mut late_since = self.late_since.lock().unwrap_or_else(PoisonError::into_inner);
-        *late_since = is_late.then(|| late_since.unwrap_or(now));
-        late_since.is_some_and(|since| now - since >= Self::PATIENCE)
+    /// Whether the log has been blocked at every check for at least `BLOCKED_TIMEOUT`.
+    fn is_stuck(&self, is_blocked: bool, now: Instant) -> bool {
+        let mut blocked_since = self.blocked_since.lock().unwrap_or_else(PoisonError::into_inner);
+        *blocked_since = is_blocked.then(|| blocked_since.unwrap_or(now));
+        blocked_since.is_some_and(|since| now - since >= Self::BLOCKED_TIMEOUT)
     }
 }
 
-/// One thing that must be so.
+/// The result of one health check.
 #[derive(Clone, Copy, Debug)]
 pub struct Check {
-    /// As the API server calls what means the same.
+    /// The name of the equivalent kube-apiserver check.
     pub name: &'static str,
-    /// What is missing, if anything is.
+    /// Why the check failed, if it did.
     pub missing: Option<&'static str>,
 }
 
 impl Health {
-    /// What a part lacks, if anything.
-    pub fn lacks(&self, part: Component, question: Question) -> Option<&'static str> {
-        let is_ready_wanted = question == Question::Ready;
-        match part {
+    /// Returns why the component fails the check, or `None` if it passes.
+    pub fn failure(&self, component: Component, kind: CheckKind) -> Option<&'static str> {
+        let is_readiness = kind == CheckKind::Ready;
+        match component {
             Component::Log => {
-                self.log.is_gone(is_log_full(), Instant::now()).then_some("standard error takes nothing more")
+                self.log.is_stuck(is_log_full(), Instant::now()).then_some("writes to standard error are blocked")
             }
-            Component::Task(task) => has_ended(self.tasks.get(&task)).then_some("its task has ended"),
+            Component::Task(task) => has_ended(self.tasks.get(&task)).then_some("the task has exited"),
             // The store's own tasks feed the cache.
             Component::Store | Component::Cache if self.store.leadership().has_changed().is_err() => {
                 Some("the store has stopped")
             }
-            Component::Store => (is_ready_wanted && !self.is_led()).then_some("no leader is known"),
-            Component::Cache => (is_ready_wanted && !self.is_filled()).then_some("the cluster's state has not arrived"),
+            Component::Store => (is_readiness && !self.has_leader()).then_some("no leader is known"),
+            Component::Cache => {
+                (is_readiness && !self.is_cache_loaded()).then_some("the cluster state is not loaded yet")
+            }
         }
     }
 
-    fn is_led(&self) -> bool {
+    fn has_leader(&self) -> bool {
         self.store.leadership().borrow().leader.is_some()
     }
 
-    fn is_filled(&self) -> bool {
+    fn is_cache_loaded(&self) -> bool {
         self.cache.get(&NAMESPACE, None, "default").is_some()
     }
 
-    /// Waits until this master can answer for the cluster; looks again whenever something was applied or the leader changed.
+    /// Waits until this master is ready. Rechecks whenever a change is applied or the leader changes.
     pub async fn ready(&self) {
         let (mut leadership, mut revisions) = (self.store.leadership(), self.cache.revisions());
-        while !(self.is_led() && self.is_filled()) {
-            let moved = tokio::select! {
-                moved = leadership.changed() => moved,
-                moved = revisions.changed() => moved,
+        while !(self.has_leader() && self.is_cache_loaded()) {
+            let changed = tokio::select! {
+                changed = leadership.changed() => changed,
+                changed = revisions.changed() => changed,
             };
-            if moved.is_err() {
+            if changed.is_err() {
                 return;
             }
         }
     }
 }
 
-/// Whether whoever logs something waits: nobody reads it.
+/// Whether a write to the log would block because it is not being read.
 fn is_log_full() -> bool {
     let log = std::io::stderr();
     poll(&mut [PollFd::new(log.as_fd(), PollFlags::POLLOUT)], PollTimeout::ZERO) == Ok(0)
 }
 
-/// A task that was never begun does not run either.
+/// A task that was never started counts as ended.
 fn has_ended(task: Option<&AbortHandle>) -> bool {
     task.is_none_or(AbortHandle::is_finished)
 }
@@ -146,16 +147,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reader_of_the_log_that_is_late_for_a_moment_is_not_gone() {
-        let (reader, start) = (LogReader::default(), Instant::now());
+    fn briefly_blocked_log_is_not_reported_as_stuck() {
+        let (monitor, start) = (LogMonitor::default(), Instant::now());
         let after = |seconds| start + Duration::from_secs(seconds);
-        assert!(!reader.is_gone(true, start) && !reader.is_gone(true, after(29)));
-        assert!(reader.is_gone(true, after(30)));
-        assert!(!reader.is_gone(false, after(31)) && !reader.is_gone(true, after(90)), "it has read since");
+        assert!(!monitor.is_stuck(true, start) && !monitor.is_stuck(true, after(29)));
+        assert!(monitor.is_stuck(true, after(30)));
+        assert!(
+            !monitor.is_stuck(false, after(31)) && !monitor.is_stuck(true, after(90)),
+            "the log was read in between"
+        );
     }
 
     #[tokio::test]
-    async fn a_task_that_has_ended_is_seen() {
+    async fn ended_task_is_detected() {
         let (running, ended) = (tokio::spawn(std::future::pending::<()>()), tokio::spawn(async {}));
         let handles = [running.abort_handle(), ended.abort_handle()];
         ended.await.unwrap();

@@ -1,62 +1,62 @@
-//! Where the masters are as IP addresses. Others may know a master by a DNS name, but endpoints of a Service are addresses.
+//! Resolves the masters to IP addresses. A master may advertise a DNS name, but Service endpoints must be addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use xebec_api::family::Family;
+use xebec_model::networking::family::Family;
 use xebec_proto::endpoint::Endpoint;
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the masters' names stand for, as it was last heard.
+/// Caches the most recent DNS results for the masters' names.
 pub(super) struct MasterAddresses {
-    /// That of the Service, which leads to no others.
+    /// The address family of the Service, which forwards only to endpoints of that family.
     pub(super) family: Family,
-    known: BTreeMap<String, Vec<IpAddr>>,
-    unreached: BTreeSet<String>,
+    cached: BTreeMap<String, Vec<IpAddr>>,
+    unreachable: BTreeSet<String>,
 }
 
-/// The masters with an address in place of their name.
+/// The masters, with names replaced by addresses.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ResolvedMasters {
-    /// `address:port` of each.
+    /// `address:port` of each master.
     pub(super) masters: Vec<String>,
-    /// Whether a name is missing only because nobody could be asked what it stands for.
+    /// Whether a master is missing only because its name could not be resolved.
     pub(super) is_partial: bool,
 }
 
 impl MasterAddresses {
-    /// For a Service of this family.
     pub(super) fn new(family: Family) -> Self {
-        Self { family, known: BTreeMap::new(), unreached: BTreeSet::new() }
+        Self { family, cached: BTreeMap::new(), unreachable: BTreeSet::new() }
     }
 
-    /// Asks about each name among `masters`, which are `host:port`. What a name stood for holds until there is another answer.
-    pub(super) async fn locate(&mut self, masters: &[String]) -> ResolvedMasters {
+    /// Resolves the names in `masters`, which are `host:port`. The last result for a name is used until a lookup
+    /// succeeds again.
+    pub(super) async fn resolve(&mut self, masters: &[String]) -> ResolvedMasters {
         let endpoints: Vec<Endpoint> = masters.iter().filter_map(|master| master.parse().ok()).collect();
         for endpoint in endpoints.iter().filter(|endpoint| is_name(endpoint)) {
-            let asked = tokio::net::lookup_host((endpoint.host(), endpoint.port()));
-            if let Ok(Ok(found)) = tokio::time::timeout(PATIENCE, asked).await {
-                let found = chosen(found.map(|address| address.ip()).collect(), self.family);
-                self.known.insert(endpoint.host().to_owned(), found);
+            let lookup = tokio::net::lookup_host((endpoint.host(), endpoint.port()));
+            if let Ok(Ok(found)) = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
+                let found = usable_addresses(found.map(|address| address.ip()).collect(), self.family);
+                self.cached.insert(endpoint.host().to_owned(), found);
             }
         }
         self.warn(&endpoints);
-        located(&endpoints, &self.known)
+        resolved(&endpoints, &self.cached)
     }
 
-    /// Once, not at each look.
+    /// Warns about masters that pods cannot reach, once each and not on every pass.
     fn warn(&mut self, endpoints: &[Endpoint]) {
-        let (unreached, family) = (unreached(endpoints, &self.known, self.family), self.family.name());
-        for host in unreached.difference(&self.unreached) {
+        let (unreachable, family) = (unreachable(endpoints, &self.cached, self.family), self.family.name());
+        for host in unreachable.difference(&self.unreachable) {
             tracing::warn!(
                 master = host,
-                "pods do not reach this master by the Service kubernetes, for it is known by no {family} address here, or by loopback \
-                 alone: give its --advertise-address an {family} address"
+                "pods cannot reach this master through the kubernetes Service: it resolves to no {family} \
+                 address here, or only to loopback; set its --advertise-address to an {family} address"
             );
         }
-        self.unreached = unreached;
+        self.unreachable = unreachable;
     }
 }
 
@@ -64,42 +64,42 @@ fn is_name(endpoint: &Endpoint) -> bool {
     endpoint.host().parse::<IpAddr>().is_err()
 }
 
-/// The masters to whom a Service of this family does not lead.
-fn unreached(endpoints: &[Endpoint], known: &BTreeMap<String, Vec<IpAddr>>, family: Family) -> BTreeSet<String> {
-    let is_meant = |address: &IpAddr| Family::of(*address) == family;
-    let is_reached = |host: &str| match host.parse::<IpAddr>() {
-        Ok(address) => is_meant(&address) || address.is_loopback(),
-        Err(_) => known.get(host).is_some_and(|found| found.iter().any(is_meant)),
+/// Returns the masters that a Service of this family cannot forward to.
+fn unreachable(endpoints: &[Endpoint], cached: &BTreeMap<String, Vec<IpAddr>>, family: Family) -> BTreeSet<String> {
+    let is_of_family = |address: &IpAddr| Family::of(*address) == family;
+    let is_reachable = |host: &str| match host.parse::<IpAddr>() {
+        Ok(address) => is_of_family(&address) || address.is_loopback(),
+        Err(_) => cached.get(host).is_some_and(|found| found.iter().any(is_of_family)),
     };
-    endpoints.iter().map(Endpoint::host).filter(|host| !is_reached(host)).map(str::to_owned).collect()
+    endpoints.iter().map(Endpoint::host).filter(|host| !is_reachable(host)).map(str::to_owned).collect()
 }
 
-/// The addresses that pods can use: of the family that theirs are of, if there are any.
-fn chosen(mut found: Vec<IpAddr>, family: Family) -> Vec<IpAddr> {
-    let is_meant = |address: &IpAddr| Family::of(*address) == family;
+/// Returns the addresses that pods can use: no loopback, and only those of `family` if there are any.
+fn usable_addresses(mut found: Vec<IpAddr>, family: Family) -> Vec<IpAddr> {
+    let is_of_family = |address: &IpAddr| Family::of(*address) == family;
     found.retain(|address| !address.is_loopback());
-    if found.iter().any(is_meant) {
-        found.retain(is_meant);
+    if found.iter().any(is_of_family) {
+        found.retain(is_of_family);
     }
     found.sort();
     found.dedup();
     found
 }
 
-fn located(endpoints: &[Endpoint], known: &BTreeMap<String, Vec<IpAddr>>) -> ResolvedMasters {
-    let mut located = ResolvedMasters { masters: Vec::new(), is_partial: false };
+fn resolved(endpoints: &[Endpoint], cached: &BTreeMap<String, Vec<IpAddr>>) -> ResolvedMasters {
+    let mut resolved = ResolvedMasters { masters: Vec::new(), is_partial: false };
     for endpoint in endpoints {
         if !is_name(endpoint) {
-            located.masters.push(endpoint.to_string());
+            resolved.masters.push(endpoint.to_string());
             continue;
         }
         let at = |address: &IpAddr| Endpoint::new(address.to_string(), endpoint.port()).to_string();
-        match known.get(endpoint.host()) {
-            Some(addresses) => located.masters.extend(addresses.iter().map(at)),
-            None => located.is_partial = true,
+        match cached.get(endpoint.host()) {
+            Some(addresses) => resolved.masters.extend(addresses.iter().map(at)),
+            None => resolved.is_partial = true,
         }
     }
-    located
+    resolved
 }
 
 #[cfg(test)]
@@ -111,22 +111,22 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stands_for_what_pods_can_reach() {
-        let of = |found: &[&str], family| chosen(addresses(found), family);
-        let check = |found: &[&str], expect: &[&str]| assert_eq!(of(found, Family::V4), addresses(expect));
+    fn names_resolve_to_addresses_that_pods_can_reach() {
+        let usable = |found: &[&str], family| usable_addresses(addresses(found), family);
+        let check = |found: &[&str], expect: &[&str]| assert_eq!(usable(found, Family::V4), addresses(expect));
         check(&["10.0.0.2", "fd00::2", "10.0.0.1", "10.0.0.2"], &["10.0.0.1", "10.0.0.2"]);
-        assert_eq!(of(&["10.0.0.2", "fd00::2"], Family::V6), addresses(&["fd00::2"]));
+        assert_eq!(usable(&["10.0.0.2", "fd00::2"], Family::V6), addresses(&["fd00::2"]));
         check(&["fd00::2"], &["fd00::2"]);
         check(&["127.0.1.1", "::1"], &[]);
     }
 
     #[test]
-    fn masters_are_found_by_name_and_one_that_nobody_knows_makes_it_partial() {
-        let known = BTreeMap::from([("m1.example".to_owned(), addresses(&["10.0.0.1", "10.0.0.9"]))]);
+    fn unresolved_name_makes_the_result_partial() {
+        let cached = BTreeMap::from([("m1.example".to_owned(), addresses(&["10.0.0.1", "10.0.0.9"]))]);
         let check = |masters: &[&str], expect: &[&str], is_partial| {
             let endpoints: Vec<Endpoint> = masters.iter().map(|master| master.parse().unwrap()).collect();
             let masters = expect.iter().map(|master| (*master).to_owned()).collect();
-            assert_eq!(located(&endpoints, &known), ResolvedMasters { masters, is_partial });
+            assert_eq!(resolved(&endpoints, &cached), ResolvedMasters { masters, is_partial });
         };
         check(&["m1.example:7443", "10.0.0.2:6443"], &["10.0.0.1:7443", "10.0.0.9:7443", "10.0.0.2:6443"], false);
         check(&["m2.example:6443", "[fd00::1]:6443"], &["[fd00::1]:6443"], true);
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn pods_reach_masters_of_their_own_family() {
-        let known = BTreeMap::from([
+        let cached = BTreeMap::from([
             ("m1.example".to_owned(), addresses(&["10.0.0.1"])),
             ("m2.example".to_owned(), addresses(&["fd00::2"])),
         ]);
@@ -142,14 +142,14 @@ mod tests {
             ["m1.example:6443", "m2.example:6443", "m3.example:6443", "10.0.0.4:6443", "[fd00::5]:6443", "[::1]:6443"];
         let endpoints: [Endpoint; 6] = masters.map(|master| master.parse().unwrap());
         let expect = ["m2.example", "m3.example", "fd00::5"].map(str::to_owned);
-        assert_eq!(unreached(&endpoints, &known, Family::V4), BTreeSet::from(expect));
+        assert_eq!(unreachable(&endpoints, &cached, Family::V4), BTreeSet::from(expect));
         let expect = ["m1.example", "m3.example", "10.0.0.4"].map(str::to_owned);
-        assert_eq!(unreached(&endpoints, &known, Family::V6), BTreeSet::from(expect));
+        assert_eq!(unreachable(&endpoints, &cached, Family::V6), BTreeSet::from(expect));
     }
 
     #[tokio::test]
-    async fn the_machines_own_name_for_itself_leads_nowhere() {
-        let located = MasterAddresses::new(Family::V4).locate(&["localhost:6443".to_owned()]).await;
-        assert_eq!(located, ResolvedMasters { masters: Vec::new(), is_partial: false });
+    async fn localhost_yields_no_endpoint() {
+        let resolved = MasterAddresses::new(Family::V4).resolve(&["localhost:6443".to_owned()]).await;
+        assert_eq!(resolved, ResolvedMasters { masters: Vec::new(), is_partial: false });
     }
 }

@@ -1,6 +1,7 @@
-//! What a master remembers of itself between starts (`<data_dir>/master.json`): which cluster, who it is, where it is reached.
+//! `<data_dir>/master.json`: a master's persistent identity, that is its cluster, member id, name and addresses.
 //!
-//! It is written before the store is opened, and says how far joining has come, so that a crash at any point is continued.
+//! It is written before the store is opened and records the progress of joining, so that a start can resume after a
+//! crash at any point.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -8,133 +9,128 @@ use std::path::{Path, PathBuf};
 use ipnetwork::{Ipv4Network, Ipv6Network};
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
-use xebec_api::family::Cidrs;
+use xebec_model::networking::family::Cidrs;
 
 use super::error::ServerError;
 use crate::pki::files;
 
 const FILE: &str = "master.json";
 
-/// How far a master has come.
+/// A master's progress towards cluster membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
-    /// The first of a new cluster; the store may not be initialized yet.
+    /// The first master of a new cluster. The store may not be initialized yet.
     Founding,
-    /// It has its certificates; whether it is a member is known to the masters at these addresses.
+    /// The master has its certificates. Only the masters at these addresses know whether it is a member yet.
     Joining {
         /// `host:port` of their APIs.
         masters: Vec<String>,
     },
-    /// A member.
     Member,
-    /// Its store was damaged, so the others have removed it. It joins them again without that store.
+    /// The store was damaged, so the others have removed this member. It rejoins without that store.
     Rebuilding {
         /// `host:port` of their APIs.
         masters: Vec<String>,
     },
-    /// It was a member, and was removed.
+    /// The master was removed from the cluster.
     Removed,
 }
 
-/// A cluster's addresses of IPv6.
+/// A cluster's IPv6 CIDRs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Ipv6Cidrs {
-    /// Pods' addresses.
+    /// The pod CIDR.
     pub cluster_cidr: Ipv6Network,
-    /// Services' addresses.
+    /// The Service CIDR.
     pub service_cidr: Ipv6Network,
 }
 
 impl Ipv6Cidrs {
-    /// Those of a cluster with these ranges, if it has both.
-    pub fn of(pods: &Cidrs, services: &Cidrs) -> Option<Self> {
-        Some(Self { cluster_cidr: pods.v6?, service_cidr: services.v6? })
+    /// Returns the IPv6 CIDRs, if both `pod_cidrs` and `service_cidrs` have one.
+    pub fn from_cidrs(pod_cidrs: &Cidrs, service_cidrs: &Cidrs) -> Option<Self> {
+        Some(Self { cluster_cidr: pod_cidrs.v6?, service_cidr: service_cidrs.v6? })
     }
 }
 
-/// The file's content.
+/// The content of `master.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MasterFile {
-    /// The cluster's id.
     pub cluster_id: String,
-    /// This member's id; never used again.
+    /// The Raft member id. Ids are never reused.
     pub node_id: u64,
-    /// This master's name.
     pub name: String,
-    /// How far it has come.
     pub phase: Phase,
-    /// Where the API listens.
+    /// The API listen address.
     pub listen: SocketAddr,
-    /// Where Raft listens.
+    /// The Raft listen address.
     pub peer_listen: SocketAddr,
-    /// IP address or DNS name under which others reach this master.
+    /// The IP address or DNS name at which others reach this master.
     pub advertise_address: String,
-    /// Pods' addresses of IPv4, unless the cluster has IPv6 alone.
+    /// The IPv4 pod CIDR. `None` in an IPv6-only cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_cidr: Option<Ipv4Network>,
-    /// Services' addresses of IPv4.
+    /// The IPv4 Service CIDR.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_cidr: Option<Ipv4Network>,
-    /// The same of IPv6, if the cluster has it. Earlier releases leave it out.
+    /// The IPv6 CIDRs, if the cluster has any. Earlier releases omit the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ipv6: Option<Ipv6Cidrs>,
-    /// Ids of the clusters that this one was made from by recovery or restore.
+    /// The ids of the clusters from which this one was recovered or restored.
     #[serde(default)]
     pub supersedes: Vec<String>,
 }
 
 impl MasterFile {
-    /// What an earlier start has written; `None` when this is the first.
+    /// Loads the file, or returns `None` on the first start.
     pub fn load(data_dir: &Path) -> Result<Option<Self>, ServerError> {
         let path = path(data_dir);
         if !path.exists() {
             return Ok(None);
         }
         let text = files::read(&path)?;
-        let file = serde_json::from_str(&text).and_then(Self::with_addresses);
+        let file = serde_json::from_str(&text).and_then(Self::validate_cidrs);
         file.map(Some).map_err(|source| ServerError::MasterFile { path, source })
     }
 
-    /// Pods and Services have addresses of the same families, of one at least.
-    fn with_addresses(self) -> serde_json::Result<Self> {
-        let is_whole = match (self.cluster_cidr, self.service_cidr) {
+    /// Checks that pods and Services have CIDRs of the same address families, and of at least one.
+    fn validate_cidrs(self) -> serde_json::Result<Self> {
+        let is_complete = match (self.cluster_cidr, self.service_cidr) {
             (Some(_), Some(_)) => true,
             (None, None) => self.ipv6.is_some(),
             _ => false,
         };
-        if is_whole { Ok(self) } else { Err(serde_json::Error::custom("it lacks `clusterCidr` or `serviceCidr`")) }
+        if is_complete { Ok(self) } else { Err(serde_json::Error::custom("missing `clusterCidr` or `serviceCidr`")) }
     }
 
-    /// Remembers.
     pub fn save(&self, data_dir: &Path) -> Result<(), ServerError> {
-        let text = serde_json::to_string_pretty(self).expect("names, numbers and addresses have a JSON form");
+        let text = serde_json::to_string_pretty(self).expect("names, numbers and addresses serialize to JSON");
         Ok(files::write(&path(data_dir), text.as_bytes())?)
     }
 
-    /// Pods' addresses.
-    pub fn pods(&self) -> Cidrs {
+    /// Returns the pod CIDRs.
+    pub fn pod_cidrs(&self) -> Cidrs {
         Cidrs { v4: self.cluster_cidr, v6: self.ipv6.map(|ipv6| ipv6.cluster_cidr) }
     }
 
-    /// Services' addresses.
-    pub fn services(&self) -> Cidrs {
+    /// Returns the Service CIDRs.
+    pub fn service_cidrs(&self) -> Cidrs {
         Cidrs { v4: self.service_cidr, v6: self.ipv6.map(|ipv6| ipv6.service_cidr) }
     }
 
-    /// `host:port` of this master's API, as the others are told.
+    /// Returns the advertised `host:port` of this master's API.
     pub fn api_address(&self) -> String {
-        self.at(self.listen.port())
+        self.advertised(self.listen.port())
     }
 
-    /// `host:port` of this master's Raft, as the others are told.
+    /// Returns the advertised `host:port` of this master's Raft listener.
     pub fn peer_address(&self) -> String {
-        self.at(self.peer_listen.port())
+        self.advertised(self.peer_listen.port())
     }
 
-    fn at(&self, port: u16) -> String {
+    fn advertised(&self, port: u16) -> String {
         xebec_proto::endpoint::Endpoint::new(self.advertise_address.clone(), port).to_string()
     }
 }
@@ -149,7 +145,7 @@ mod tests {
     use crate::server::ServerConfig;
 
     #[test]
-    fn a_master_remembers_itself() {
+    fn master_file_round_trips_and_rejects_invalid_content() {
         let dir = tempfile::tempdir().unwrap();
         let config = ServerConfig::default();
         assert_eq!(MasterFile::load(dir.path()).unwrap(), None);
@@ -174,11 +170,11 @@ mod tests {
             assert_eq!(MasterFile::load(dir.path()).unwrap(), Some(file));
         }
         assert_eq!((file.api_address(), file.peer_address()), ("[fd00::1]:6443".into(), "[fd00::1]:6444".into()));
-        let of_ipv6 = MasterFile { cluster_cidr: None, service_cidr: None, ipv6: Some(ranges), ..file.clone() };
-        of_ipv6.save(dir.path()).unwrap();
-        assert_eq!(MasterFile::load(dir.path()).unwrap().map(|file| file.pods()), "fd00:42::/56".parse().ok());
-        for lacking in [MasterFile { ipv6: None, ..of_ipv6 }, MasterFile { service_cidr: None, ..file }] {
-            lacking.save(dir.path()).unwrap();
+        let ipv6_only = MasterFile { cluster_cidr: None, service_cidr: None, ipv6: Some(ranges), ..file.clone() };
+        ipv6_only.save(dir.path()).unwrap();
+        assert_eq!(MasterFile::load(dir.path()).unwrap().map(|file| file.pod_cidrs()), "fd00:42::/56".parse().ok());
+        for incomplete in [MasterFile { ipv6: None, ..ipv6_only }, MasterFile { service_cidr: None, ..file }] {
+            incomplete.save(dir.path()).unwrap();
             assert!(matches!(MasterFile::load(dir.path()), Err(ServerError::MasterFile { .. })));
         }
         std::fs::write(path(dir.path()), "{").unwrap();

@@ -1,43 +1,29 @@
-//! One master, assembled: store, cache, registry, listeners, leader's work.
+//! Assembles one master: store, cache, registry, listeners and leader-only tasks.
 //!
-//! Start reading at [`master`] (start and shutdown), then `assembly` (who is wired to whom) and [`listener`] with [`request_handler`] (how
-//! a request comes in).
+//! Start reading at [`master`] (startup and shutdown; the steps are in `startup`), then `assembly` (how the components
+//! are wired) and [`listener`] with [`request_handler`] (the path of an incoming request). `leader` has the tasks that
+//! only the leader runs.
 
 mod assembly;
-mod authorities;
-mod certificate_requests;
-mod certificate_signer;
-mod certificate_warnings;
+mod ca_rotation;
 mod cluster_id;
 pub mod config;
-mod connection_limits;
-mod default_objects;
-mod descriptors;
 pub mod disaster;
 pub mod error;
 pub mod health;
-mod health_pages;
-mod identity;
+mod health_endpoints;
 pub mod in_flight;
-mod ipv6;
-mod leader_objects;
+mod leader;
 pub mod listener;
 mod liveness_relay;
 pub mod master;
 mod master_addresses;
 pub mod master_file;
-mod membership;
-mod membership_check;
-mod network_settings;
-mod networks;
-mod node_threads;
-mod rapid_reset;
-pub mod reading;
-mod rebuild;
 pub mod request_handler;
 mod secrets;
+pub mod slow_clients;
 mod snapshots;
-mod start_wait;
+mod startup;
 mod store_quota;
 mod view;
 
@@ -45,4 +31,6 @@ pub use config::{Join, ServerConfig, Timing};
 pub use disaster::{RecoveredCluster, RestoreOptions};
 pub use error::ServerError;
 pub use master::{JoinCommands, Master};
-pub use membership_check::MembershipLoss;
+pub use startup::membership_check::MembershipLoss;
+
+pub use crate::compat::deprecated_server_aliases::*;

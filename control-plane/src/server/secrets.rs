@@ -1,5 +1,5 @@
-//! What a master does about encrypted Secrets: it gets keys that it lacks from the other masters, and has Secrets rewritten when it leads
-//! and the policy has changed.
+//! A master's part in the encryption of Secrets at rest: it fetches missing keys from the other masters, and as the
+//! leader rewrites Secrets when the policy has changed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,138 +8,142 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use xebec_apiserver::cache::{Cache, keys};
+use xebec_apiserver::encryption::{EncryptionPolicy, KeyId, PolicyError, required_keys};
+use xebec_apiserver::registry::Registry;
 use xebec_store::Store;
 
 use super::error::ServerError;
 use super::master_file::Phase;
-use super::membership;
-use super::start_wait::StartWait;
+use super::startup::membership;
+use super::startup::start_wait::StartWait;
 use super::view::other_masters;
-use crate::cache::{Cache, keys};
 use crate::cluster::peers::MasterClient;
-use crate::encryption::{KeyId, Policy, PolicyError, needed};
 use crate::pki::Pki;
-use crate::registry::Registry;
 
-/// Between two looks at the policy.
-const INTERVAL: Duration = Duration::from_secs(1);
-/// After something that did not work.
-const RETRY: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(200);
+/// How often the policy is polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(3);
+const SHORT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Minds the Secrets of one master.
+/// Manages the Secret encryption keys and rewrites on one master.
 #[derive(Clone)]
-pub(super) struct SecretsKeeper {
+pub(super) struct SecretsEncryptionManager {
     pub(super) store: Store,
     pub(super) cache: Arc<Cache>,
     pub(super) pki: Arc<Pki>,
-    /// Who may have a key that is missing here.
+    /// Used to fetch missing keys from other masters.
     pub(super) masters: MasterClient,
 }
 
-impl SecretsKeeper {
-    /// Before anything reads or writes Secrets: a new cluster encrypts them from the start, and any other master gets their keys.
+impl SecretsEncryptionManager {
+    /// Runs before anything reads or writes Secrets. A new cluster encrypts them from the start; any other master
+    /// fetches the keys.
     pub(super) async fn prepare(&self, phase: &Phase) -> Result<(), ServerError> {
         match phase {
-            Phase::Founding => membership::found(&self.store, self.pki.first_secrets_key()?.id()).await?,
-            Phase::Joining { masters } => _ = self.ask_for_keys(masters).await,
+            Phase::Founding => membership::initialize_cluster(&self.store, self.pki.first_secrets_key()?.id()).await?,
+            Phase::Joining { masters } => _ = self.fetch_keys(masters).await,
             Phase::Member | Phase::Rebuilding { .. } | Phase::Removed => {}
         }
-        self.find_keys().await
+        self.wait_for_keys().await
     }
 
-    /// Refuses to go on with Secrets that this master cannot read, as they would seem to be gone. Masters that do not answer may be
-    /// starting at the same time, and are waited for.
-    async fn find_keys(&self) -> Result<(), ServerError> {
-        let mut wait = StartWait::new("another master that has the missing keys of Secrets");
+    /// Fails if this master cannot decrypt some Secrets, since they would appear to be deleted. Waits for masters that
+    /// do not respond, because they may be starting at the same time.
+    async fn wait_for_keys(&self) -> Result<(), ServerError> {
+        let mut wait = StartWait::new("another master with the missing Secret encryption keys");
         loop {
-            let (lacking, have_all_answered) = self.look_for_keys().await?;
-            if lacking.is_empty() {
+            let (missing, all_responded) = self.fetch_missing_keys().await?;
+            if missing.is_empty() {
                 return Ok(());
             }
-            if have_all_answered || !wait.should_retry(false) {
+            if all_responded || !wait.should_retry(false) {
                 let directory = self.pki.directory().to_owned();
-                return Err(ServerError::SecretsKeys { keys: lacking.into_iter().collect(), directory });
+                return Err(ServerError::SecretsKeys { keys: missing.into_iter().collect(), directory });
             }
-            sleep(PAUSE).await;
+            sleep(SHORT_RETRY_DELAY).await;
         }
     }
 
-    /// Works for as long as the master runs. What is left half done then is continued by whoever leads next.
+    /// Runs until shutdown. The next leader continues any unfinished rewrite.
     pub(super) async fn run(self, registry: Registry, shutdown: CancellationToken) {
-        let work = async { tokio::join!(self.settle(&registry), self.keep_keys()) };
+        let work = async { tokio::join!(self.rewrite_loop(&registry), self.fetch_keys_loop()) };
         shutdown.run_until_cancelled(work).await;
     }
 
-    /// Looks through all Secrets whenever this master has begun to lead, or the policy has changed.
-    async fn settle(&self, registry: &Registry) {
-        let (mut leadership, mut settled, mut trouble) = (self.store.leadership(), None, String::new());
+    /// Checks and rewrites all Secrets whenever this master becomes the leader or the policy changes.
+    async fn rewrite_loop(&self, registry: &Registry) {
+        let (mut leadership, mut done_for, mut last_error) = (self.store.leadership(), None, String::new());
         while leadership.wait_for(|now| now.is_leader).await.is_ok() {
             let term = leadership.borrow().term;
-            if settled == Some((term, self.policy_revision())) {
-                sleep(INTERVAL).await;
+            if done_for == Some((term, self.policy_revision())) {
+                sleep(POLL_INTERVAL).await;
                 continue;
             }
-            match registry.settle_secrets().await {
-                Ok(revision) => settled = Some((term, revision)),
-                // Said once: it may last.
-                Err(status) if trouble == status.message => sleep(RETRY).await,
+            match registry.rewrite_outdated_secrets().await {
+                Ok(revision) => done_for = Some((term, revision)),
+                // The failure may persist, so log it only once.
+                Err(status) if last_error == status.message => sleep(RETRY_DELAY).await,
                 Err(status) => {
-                    tracing::warn!(%status, "not all Secrets are stored as they should be");
-                    trouble = status.message;
-                    sleep(RETRY).await;
+                    tracing::warn!(%status, "failed to rewrite some Secrets according to the encryption policy");
+                    last_error = status.message;
+                    sleep(RETRY_DELAY).await;
                 }
             }
         }
     }
 
     fn policy_revision(&self) -> u64 {
-        Policy::read(&self.store.state()).map_or(0, |(_, revision)| revision)
+        EncryptionPolicy::read(&self.store.state()).map_or(0, |(_, revision)| revision)
     }
 
-    /// Gets keys as soon as it turns out that this master lacks them: keys may change in the moment in which it joins.
-    async fn keep_keys(&self) {
+    /// Fetches keys as soon as one turns out to be missing. Keys may be rotated just while this master joins.
+    async fn fetch_keys_loop(&self) {
         loop {
-            self.pki.secrets_keys.lacks_one().await;
-            match self.look_for_keys().await {
-                Ok((lacking, _)) if lacking.is_empty() => tracing::info!("this master has all keys of Secrets now"),
-                _ => sleep(RETRY).await,
+            self.pki.secrets_keys.wait_for_missing_key().await;
+            match self.fetch_missing_keys().await {
+                Ok((missing, _)) if missing.is_empty() => tracing::info!("fetched all missing Secret encryption keys"),
+                _ => sleep(RETRY_DELAY).await,
             }
         }
     }
 
-    /// Asks the others for their keys, if one is missing here, and then reads Secrets again. Gives those that are still missing, and
-    /// whether all other masters were asked and have answered.
-    async fn look_for_keys(&self) -> Result<(BTreeSet<KeyId>, bool), PolicyError> {
-        let is_lacking = !self.lacking()?.is_empty();
-        let have_all_answered = is_lacking && self.ask_for_keys(&self.others()).await;
-        let lacking = self.lacking()?;
-        // Otherwise there is nothing more to read than before.
-        if !self.pki.secrets_keys.missing().is_subset(&lacking) {
+    /// If a key is missing, fetches keys from the other masters and rereads the Secrets. Returns the keys that are
+    /// still missing, and whether all other masters were queried and responded.
+    async fn fetch_missing_keys(&self) -> Result<(BTreeSet<KeyId>, bool), PolicyError> {
+        let is_missing = !self.missing_keys()?.is_empty();
+        let all_responded = is_missing && self.fetch_keys(&self.others()).await;
+        let missing = self.missing_keys()?;
+        // Reread only if a key that was missing is now available.
+        if !self.pki.secrets_keys.missing().is_subset(&missing) {
             while !self.cache.reread_secrets(&self.store.state()) {
-                sleep(PAUSE).await;
+                sleep(SHORT_RETRY_DELAY).await;
             }
         }
-        Ok((lacking, have_all_answered))
+        Ok((missing, all_responded))
     }
 
-    /// Returns whether all of them have answered.
-    async fn ask_for_keys(&self, masters: &[String]) -> bool {
+    /// Fetches and stores the keys of `masters`. Returns whether all of them responded.
+    async fn fetch_keys(&self, masters: &[String]) -> bool {
         let shared = masters.iter().map(|address| self.masters.share_secrets_keys(address, None));
-        let answers = join_all(shared).await;
-        let have_all_answered = answers.iter().all(Result::is_ok);
-        for key in answers.into_iter().flatten().flatten() {
-            if let Err(error) = self.pki.hold(key.clone()) {
-                // The others have it on their disks.
-                tracing::warn!(error = &error as &dyn std::error::Error, "a key of Secrets is kept in memory only");
+        let responses = join_all(shared).await;
+        let all_responded = responses.iter().all(Result::is_ok);
+        for key in responses.into_iter().flatten().flatten() {
+            if let Err(error) = self.pki.store_secrets_key(key.clone()) {
+                // The other masters have the key on disk.
+                tracing::warn!(
+                    error = &error as &dyn std::error::Error,
+                    "failed to save a Secret encryption key; keeping it in memory only"
+                );
                 self.pki.secrets_keys.add(key);
             }
         }
-        have_all_answered
+        all_responded
     }
 
-    fn lacking(&self) -> Result<BTreeSet<KeyId>, PolicyError> {
-        Ok(&needed(&self.store.state(), keys::SECRETS)? - &self.pki.secrets_keys.ids())
+    fn missing_keys(&self) -> Result<BTreeSet<KeyId>, PolicyError> {
+        Ok(&required_keys(&self.store.state(), keys::SECRETS)? - &self.pki.secrets_keys.ids())
     }
 
     fn others(&self) -> Vec<String> {

@@ -1,46 +1,45 @@
-//! The keeper of a master's snapshots, who tells people of failures by Events of the Service `default/kubernetes`: it stands for the
-//! masters, which are no objects themselves.
+//! Starts a master's snapshot manager. Failures are reported as Events on the Service `default/kubernetes`, because
+//! masters have no API objects of their own.
 
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use xebec_api::kinds::SERVICE;
+use xebec_apiserver::registry::Registry;
 use xebec_controllers::{EventType, ObjectEvent, ObjectRef, Resource};
+use xebec_kinds::kinds::SERVICE;
 use xebec_store::Store;
 
 use super::config::ServerConfig;
 use super::master_file::MasterFile;
-use crate::cluster::snapshots::{DIRECTORY, FailureReporter, Keeper, KeeperParts};
-use crate::registry::Registry;
-use crate::runtime;
+use crate::cluster::snapshots::{DIRECTORY, FailureReporter, SnapshotManager, SnapshotManagerParts};
+use crate::controller_manager;
 
-/// Starts it.
-pub(super) fn keeper(
+pub(super) fn start_manager(
     config: &ServerConfig,
     file: &MasterFile,
     store: &Store,
     registry: &Registry,
     tasks: &TaskTracker,
     shutdown: &CancellationToken,
-) -> Arc<Keeper> {
-    let keeper = Arc::new(Keeper::new(KeeperParts {
+) -> Arc<SnapshotManager> {
+    let manager = Arc::new(SnapshotManager::new(SnapshotManagerParts {
         store: store.clone(),
         config: config.snapshots.clone(),
         dir: config.snapshots.dir.clone().unwrap_or_else(|| config.data_dir.join(DIRECTORY)),
         master: file.name.clone(),
         cluster_id: file.cluster_id.clone(),
         supersedes: file.supersedes.clone(),
-        tell: tell(registry, tasks, shutdown),
+        tell: failure_reporter(registry, tasks, shutdown),
     }));
-    tasks.spawn(keeper.clone().run(shutdown.clone()));
-    keeper
+    tasks.spawn(manager.clone().run(shutdown.clone()));
+    manager
 }
 
-fn tell(registry: &Registry, tasks: &TaskTracker, shutdown: &CancellationToken) -> FailureReporter {
-    let (recorder, telling) = runtime::recorder(registry.clone(), runtime::AUTHOR);
+fn failure_reporter(registry: &Registry, tasks: &TaskTracker, shutdown: &CancellationToken) -> FailureReporter {
+    let (recorder, recording) = controller_manager::recorder(registry.clone(), controller_manager::AUTHOR);
     let (registry, shutdown) = (registry.clone(), shutdown.clone());
-    tasks.spawn(async move { shutdown.run_until_cancelled(telling).await });
+    tasks.spawn(async move { shutdown.run_until_cancelled(recording).await });
     Box::new(move |message| recorder.record(event(&registry, message)))
 }
 

@@ -1,5 +1,5 @@
-//! Reports how full the store is: metrics and a log line on every master, and on the leader Events of the Service `default/kubernetes`,
-//! which stands for the masters.
+//! Reports how full the store is. Every master exports metrics and logs a warning; the leader also records Events on
+//! the Service `default/kubernetes`, which represents the masters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,22 +8,22 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use xebec_api::kinds::SERVICE;
+use xebec_apiserver::registry::Registry;
 use xebec_controllers::{EventType, ObjectEvent, ObjectRef, Resource};
+use xebec_kinds::kinds::SERVICE;
 use xebec_proto::ticks::every;
 use xebec_proto::v1::StoreUsage;
 use xebec_store::Leadership;
 
-use super::default_objects::KUBERNETES;
+use super::leader::default_objects::KUBERNETES;
 use crate::cluster::quota::StoreQuota;
-use crate::registry::Registry;
-use crate::runtime::{AUTHOR, Recorder, recorder};
+use crate::controller_manager::{AUTHOR, Recorder, recorder};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Events expire after an hour.
-const REPEAT: Duration = Duration::from_secs(30 * 60);
+const EVENT_REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
-/// Watches one master's store. Clones share their metrics.
+/// Monitors the usage of one master's store. Clones share their metrics.
 #[derive(Clone)]
 pub(super) struct QuotaMonitor {
     quota: Arc<StoreQuota>,
@@ -37,11 +37,15 @@ impl QuotaMonitor {
     }
 
     pub(super) fn register(&self, registry: &mut prometheus_client::registry::Registry) {
-        registry.register("xebec_store_used_bytes", "Live keys and values, which the quota limits", self.used.clone());
+        registry.register(
+            "xebec_store_used_bytes",
+            "Size of the live keys and values, which count towards the quota",
+            self.used.clone(),
+        );
         registry.register("xebec_store_quota_bytes", "The store quota; 0 if there is none", self.limit.clone());
     }
 
-    /// Until shutdown.
+    /// Runs until shutdown.
     pub(super) async fn run(
         self,
         registry: Registry,
@@ -64,7 +68,8 @@ impl QuotaMonitor {
             self.limit.set(i64::try_from(usage.quota_bytes).unwrap_or(i64::MAX));
             let is_leader = leadership.borrow().is_leader;
             let current = (usage.warning.clone(), is_leader);
-            let is_due = !usage.warning.is_empty() && (current != reported || reported_at.elapsed() >= REPEAT);
+            let is_due =
+                !usage.warning.is_empty() && (current != reported || reported_at.elapsed() >= EVENT_REPEAT_INTERVAL);
             if is_due {
                 tracing::warn!(used = usage.used_bytes, detail = usage.warning, "the store is near or over its quota");
                 reported_at = Instant::now();

@@ -1,4 +1,5 @@
-//! What this master knows of the cluster's shape: the masters' addresses as they change, and the facts that joiners are told.
+//! This master's view of the cluster: the current addresses of the masters, and the cluster information returned to
+//! joining nodes and masters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,20 +7,20 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use xebec_api::kinds::NODE;
+use xebec_apiserver::cache::Cache;
+use xebec_kinds::kinds::NODE;
 use xebec_proto::endpoint::Endpoint;
 use xebec_proto::ticks::every;
 use xebec_store::{Store, StoreStatus};
 
 use super::master_file::MasterFile;
-use super::{ipv6, networks};
-use crate::bootstrap::admit::ClusterFacts;
+use super::startup::{ipv6, networks};
+use crate::bootstrap::admit::JoinClusterInfo;
 use crate::bootstrap::record::TokenRole;
-use crate::bootstrap::service::Facts;
-use crate::cache::Cache;
+use crate::bootstrap::service::ClusterInfoSource;
 use crate::cluster::others;
 
-/// Membership changes a few times in a cluster's life; a second late is early enough.
+/// Membership changes only a few times in a cluster's life, so a delay of a second is acceptable.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `host:port` of every master's API, sorted.
@@ -29,7 +30,7 @@ pub(super) fn masters(status: &StoreStatus) -> Vec<String> {
     addresses
 }
 
-/// The ports at which masters listen for each other.
+/// Returns the Raft ports of all masters.
 pub(super) fn raft_ports(status: &StoreStatus) -> BTreeSet<u16> {
     let peers = status.members.iter().filter_map(|member| member.member.peer_address.parse::<Endpoint>().ok());
     peers.map(|peer| peer.port()).collect()
@@ -40,29 +41,29 @@ pub(super) fn other_masters(status: &StoreStatus) -> Vec<String> {
     others(status).map(|member| member.api_address.clone()).collect()
 }
 
-/// Keeps the masters' addresses until shutdown.
-pub(super) async fn follow_masters(store: Store, to: watch::Sender<Vec<String>>, shutdown: CancellationToken) {
+/// Publishes the masters' addresses as they change, until shutdown.
+pub(super) async fn watch_masters(store: Store, sender: watch::Sender<Vec<String>>, shutdown: CancellationToken) {
     let mut ticks = every(MEMBERSHIP_INTERVAL);
     while shutdown.run_until_cancelled(ticks.tick()).await.is_some() {
-        let now = masters(&store.status());
-        to.send_if_modified(|known| {
-            let changed = *known != now && !now.is_empty();
+        let current = masters(&store.status());
+        sender.send_if_modified(|known| {
+            let changed = *known != current && !current.is_empty();
             if changed {
-                known.clone_from(&now);
+                known.clone_from(&current);
             }
             changed
         });
     }
 }
 
-/// The facts that a joiner is told, from store and cache.
-pub(super) struct View {
+/// Provides the cluster information for join responses, from the store and the cache.
+pub(super) struct ClusterView {
     pub(super) store: Store,
     pub(super) cache: Arc<Cache>,
     pub(super) file: MasterFile,
 }
 
-impl View {
+impl ClusterView {
     fn is_taken(&self, role: TokenRole, name: &str, status: &StoreStatus) -> bool {
         match role {
             TokenRole::Agent => self.cache.get(&NODE, None, name).is_some(),
@@ -71,18 +72,18 @@ impl View {
     }
 }
 
-impl Facts for View {
-    fn facts(&self, role: TokenRole, name: &str) -> ClusterFacts {
+impl ClusterInfoSource for ClusterView {
+    fn facts(&self, role: TokenRole, name: &str) -> JoinClusterInfo {
         let status = self.store.status();
-        // The cluster may have got IPv6 since this master started.
+        // IPv6 may have been added to the cluster since this master started.
         let ipv6 = ipv6::read(&self.store.state()).ok().flatten().or(self.file.ipv6);
         let ranges = MasterFile { ipv6, ..self.file.clone() };
-        ClusterFacts {
+        JoinClusterInfo {
             cluster_id: self.file.cluster_id.clone(),
-            cluster_cidr: ranges.pods(),
-            service_cidr: ranges.services(),
+            cluster_cidr: ranges.pod_cidrs(),
+            service_cidr: ranges.service_cidrs(),
             masters: masters(&status),
-            shared_names: networks::shared_names(&ranges.services()),
+            shared_names: networks::shared_names(&ranges.service_cidrs()),
             supersedes: self.file.supersedes.clone(),
             name_taken: self.is_taken(role, name, &status),
         }

@@ -1,4 +1,4 @@
-//! APIs that a server in the cluster serves, and what of it clients see.
+//! Tests aggregated APIs, served by a server in the cluster, as clients see them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,15 +28,15 @@ const SLICE: &str = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices
 const MOVED: &str = "/apis/sea.example.com/v1/moved";
 const SHIPS: &str = "/apis/sea.example.com/v1/namespaces/default/ships";
 
-/// Says who asks, as far as the caller says so.
+/// Echoes the request, including the identity headers that the caller sent.
 async fn whoami(request: Request) -> String {
-    let all = |name: &str| {
+    let header_values = |name: &str| {
         let values = request.headers().get_all(name).iter();
         values.map(|value| value.to_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
     json!({
-        "method": request.method().as_str(), "uri": request.uri().to_string(), "user": all("x-remote-user"),
-        "groups": all("x-remote-group"), "authorization": all("authorization"), "host": all("host"),
+        "method": request.method().as_str(), "uri": request.uri().to_string(), "user": header_values("x-remote-user"),
+        "groups": header_values("x-remote-group"), "authorization": header_values("authorization"), "host": header_values("host"),
     })
     .to_string()
 }
@@ -50,11 +50,11 @@ async fn resources() -> String {
 }
 
 async fn open_api() -> String {
-    let own = json!({"serverRelativeURL": "/openapi/v3/apis/sea.example.com/v1?hash=1"});
-    json!({"paths": {"apis/sea.example.com/v1": own}}).to_string()
+    let openapi_entry = json!({"serverRelativeURL": "/openapi/v3/apis/sea.example.com/v1?hash=1"});
+    json!({"paths": {"apis/sea.example.com/v1": openapi_entry}}).to_string()
 }
 
-/// A server that takes only callers whose certificate is of `proxy_ca`. Its port.
+/// Starts a server that accepts only client certificates issued by `proxy_ca`, and returns its port.
 async fn server(certified: &CertifiedKey<KeyPair>, proxy_ca: &str) -> u16 {
     let trusted = roots(&certificates(proxy_ca.as_bytes()).unwrap()).unwrap();
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(trusted), provider()).build().unwrap();
@@ -71,23 +71,23 @@ async fn server(certified: &CertifiedKey<KeyPair>, proxy_ca: &str) -> u16 {
         loop {
             let (tcp, _) = listener.accept().await.unwrap();
             let (acceptor, service) = (acceptor.clone(), TowerToHyperService::new(app.clone()));
-            tokio::spawn(converse(acceptor, tcp, service));
+            tokio::spawn(serve_connection(acceptor, tcp, service));
         }
     });
     port
 }
 
-async fn converse(acceptor: TlsAcceptor, tcp: TcpStream, service: TowerToHyperService<Router>) {
+async fn serve_connection(acceptor: TlsAcceptor, tcp: TcpStream, service: TowerToHyperService<Router>) {
     let Ok(stream) = acceptor.accept(tcp).await else { return };
     let serving = hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
     drop(serving.serve_connection(TokioIo::new(stream), service).await);
 }
 
-/// As the admin; the answer must be a success.
-async fn make(master: &Master, method: &str, path: &str, body: Value) -> Value {
-    let (code, answer) = rest(master, &admin(master), method, path, Some(body)).await;
-    assert!((200..300).contains(&code), "{method} {path}: {answer}");
-    answer
+/// Sends a request as the admin and asserts that it succeeds.
+async fn send_ok(master: &Master, method: &str, path: &str, body: Value) -> Value {
+    let (code, response) = rest(master, &admin(master), method, path, Some(body)).await;
+    assert!((200..300).contains(&code), "{method} {path}: {response}");
+    response
 }
 
 async fn read(master: &Master, path: &str) -> (u16, Value) {
@@ -104,19 +104,19 @@ fn slice(ready: bool) -> Value {
     })
 }
 
-/// Pod and Service `api` on the node.
+/// Creates the pod and the Service `api` on the node.
 async fn deploy(master: &Master) {
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "api"},
         "spec": {"nodeName": "n1", "containers": [{"name": "api", "image": "api:1"}]},
     });
-    create_soon(master, "/api/v1/namespaces/default/pods", pod).await;
+    create_with_retry(master, "/api/v1/namespaces/default/pods", pod).await;
     let service = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": {"name": "api"}, "spec": {"ports": [{"port": 443, "targetPort": 8443}]}});
-    make(master, "POST", "/api/v1/namespaces/default/services", service).await;
+    send_ok(master, "POST", "/api/v1/namespaces/default/services", service).await;
 }
 
-async fn available(master: &Master, name: &str, status: &str, reason: &str) {
+async fn wait_for_available_condition(master: &Master, name: &str, status: &str, reason: &str) {
     let expected = json!([status, reason]);
     wait::until_async(&format!("{name} to be {expected}"), std::time::Duration::from_secs(60), async || {
         let (_, service) = read(master, &format!("{SERVICES}/{name}")).await;
@@ -128,7 +128,7 @@ async fn available(master: &Master, name: &str, status: &str, reason: &str) {
     .unwrap_or_else(|error| panic!("{error:#}"));
 }
 
-/// The version of the group in aggregated discovery.
+/// Returns the group's version entry in aggregated discovery.
 async fn discovered(master: &Master) -> Option<Value> {
     let accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
     let (parts, all) = exchange(master, &admin(master), "GET", "/apis", &[("accept", accept)], None).await;
@@ -140,9 +140,9 @@ async fn discovered(master: &Master) -> Option<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_in_the_cluster_serves_a_part_of_the_api() {
+async fn aggregated_api_is_proxied_to_its_server() {
     let dir = tempfile::tempdir().unwrap();
-    let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let master = Master::start(init_config(dir.path(), "m1")).await.unwrap();
     ready(&master).await;
     let published = eventually("the ConfigMap", async || {
         let (code, map) =
@@ -155,15 +155,15 @@ async fn a_server_in_the_cluster_serves_a_part_of_the_api() {
     let ports = BTreeMap::from([(("api".to_owned(), 8443), port)]);
     let node = FakeNode::join(&master, "n1", ports).await;
     register(&master, &certified).await;
-    callers_are_named(&master, &node).await;
-    nobody_is_sent_elsewhere(&master).await;
-    a_refused_upgrade_leaves_no_way_past_the_master(&master).await;
-    a_server_that_is_gone_breaks_nothing_else(&master).await;
+    caller_identity_is_forwarded(&master, &node).await;
+    redirects_are_not_forwarded(&master).await;
+    rejected_upgrade_does_not_bypass_the_master(&master).await;
+    unavailable_server_does_not_affect_other_apis(&master).await;
     drop(node);
     master.shutdown().await;
 }
 
-/// From an APIService without a Service to one that is available.
+/// Registers an APIService whose Service does not exist yet, then makes it available.
 async fn register(master: &Master, certified: &CertifiedKey<KeyPair>) {
     use base64::Engine;
     let bundle = base64::engine::general_purpose::STANDARD.encode(certified.cert.pem());
@@ -173,24 +173,24 @@ async fn register(master: &Master, certified: &CertifiedKey<KeyPair>) {
             "group": "sea.example.com", "version": "v1", "groupPriorityMinimum": 100, "versionPriority": 10, "caBundle": bundle,
             "service": {"namespace": "default", "name": "api"}},
     });
-    make(master, "POST", SERVICES, service).await;
-    available(master, "v1.sea.example.com", "False", "ServiceNotFound").await;
+    send_ok(master, "POST", SERVICES, service).await;
+    wait_for_available_condition(master, "v1.sea.example.com", "False", "ServiceNotFound").await;
     deploy(master).await;
-    make(master, "POST", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", slice(true)).await;
-    available(master, "v1.sea.example.com", "True", "Passed").await;
+    send_ok(master, "POST", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", slice(true)).await;
+    wait_for_available_condition(master, "v1.sea.example.com", "True", "Passed").await;
 }
 
-async fn callers_are_named(master: &Master, node: &FakeNode) {
-    let (code, said) = read(master, &format!("{SHIPS}?limit=5")).await;
-    assert_eq!(code, 200, "{said}");
-    assert_eq!(said["uri"], format!("{SHIPS}?limit=5"));
-    assert_eq!(said["host"], json!(["api.default.svc:443"]));
-    assert_eq!(said["user"], json!(["kubernetes-admin"]));
-    assert_eq!(said["groups"], json!(["system:authenticated", "system:masters"]));
-    assert_eq!(get(master, &node.tls, SHIPS).await.0, 403, "authorization is ours");
-    let (claim, path) = ([("x-remote-user", "somebody")], format!("{SHIPS}/a/b/c"));
-    let (_, said) = exchange(master, &admin(master), "DELETE", &path, &claim, None).await;
-    assert_eq!(json!([said["method"], said["user"]]), json!(["DELETE", ["kubernetes-admin"]]));
+async fn caller_identity_is_forwarded(master: &Master, node: &FakeNode) {
+    let (code, echoed) = read(master, &format!("{SHIPS}?limit=5")).await;
+    assert_eq!(code, 200, "{echoed}");
+    assert_eq!(echoed["uri"], format!("{SHIPS}?limit=5"));
+    assert_eq!(echoed["host"], json!(["api.default.svc:443"]));
+    assert_eq!(echoed["user"], json!(["kubernetes-admin"]));
+    assert_eq!(echoed["groups"], json!(["system:authenticated", "system:masters"]));
+    assert_eq!(get(master, &node.tls, SHIPS).await.0, 403, "the master authorizes the request");
+    let (spoofed, path) = ([("x-remote-user", "spoofed-user")], format!("{SHIPS}/a/b/c"));
+    let (_, echoed) = exchange(master, &admin(master), "DELETE", &path, &spoofed, None).await;
+    assert_eq!(json!([echoed["method"], echoed["user"]]), json!(["DELETE", ["kubernetes-admin"]]));
     let version = discovered(master).await.unwrap();
     assert_eq!(json!([version["freshness"], version["resources"][0]["resource"]]), json!(["Current", "ships"]));
     let (_, groups) = read(master, "/apis").await;
@@ -200,8 +200,8 @@ async fn callers_are_named(master: &Master, node: &FakeNode) {
     assert_eq!(read(master, &document).await.1["uri"], document);
 }
 
-/// Whoever trusts the masters would take credentials along.
-async fn nobody_is_sent_elsewhere(master: &Master) {
+/// Redirects are not passed on, because a client that trusts the masters would send its credentials along.
+async fn redirects_are_not_forwarded(master: &Master) {
     let upgrade = [("connection", "upgrade"), ("upgrade", "websocket")];
     for headers in [&[][..], &upgrade] {
         let (parts, status) = exchange(master, &admin(master), "GET", MOVED, headers, None).await;
@@ -209,44 +209,45 @@ async fn nobody_is_sent_elsewhere(master: &Master) {
     }
 }
 
-/// What follows on the connection is a request like any other: it is the master that says who asks.
-async fn a_refused_upgrade_leaves_no_way_past_the_master(master: &Master) {
+/// After a rejected upgrade, the next request on the connection still goes through the master, which sets the identity
+/// headers.
+async fn rejected_upgrade_does_not_bypass_the_master(master: &Master) {
     let mut stream = connect(master, &admin(master)).await;
-    let ask = |path: &str, headers: &str| format!("GET {path} HTTP/1.1\r\nhost: x\r\n{headers}\r\n");
-    let upgrade = ask(SHIPS, "connection: upgrade\r\nupgrade: websocket\r\n");
+    let request = |path: &str, headers: &str| format!("GET {path} HTTP/1.1\r\nhost: x\r\n{headers}\r\n");
+    let upgrade = request(SHIPS, "connection: upgrade\r\nupgrade: websocket\r\n");
     stream.write_all(upgrade.as_bytes()).await.unwrap();
     let mut first = vec![0; 4096];
     let read = stream.read(&mut first).await.unwrap();
     assert!(first[..read].starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&first[..read]));
-    let smuggled = ask(SHIPS, "x-remote-user: somebody\r\nconnection: close\r\n");
+    let smuggled = request(SHIPS, "x-remote-user: spoofed-user\r\nconnection: close\r\n");
     stream.write_all(smuggled.as_bytes()).await.unwrap();
     let mut rest = Vec::new();
-    // The master hangs up without a word of TLS.
+    // The master closes the connection without a TLS close_notify.
     drop(stream.read_to_end(&mut rest).await);
     let rest = String::from_utf8_lossy(&rest);
-    assert!(rest.contains(r#""user":["kubernetes-admin"]"#) && !rest.contains("somebody"), "{rest}");
+    assert!(rest.contains(r#""user":["kubernetes-admin"]"#) && !rest.contains("spoofed-user"), "{rest}");
 }
 
-async fn a_server_that_is_gone_breaks_nothing_else(master: &Master) {
-    make(master, "PUT", SLICE, slice(false)).await;
-    available(master, "v1.sea.example.com", "False", "EndpointsNotFound").await;
+async fn unavailable_server_does_not_affect_other_apis(master: &Master) {
+    send_ok(master, "PUT", SLICE, slice(false)).await;
+    wait_for_available_condition(master, "v1.sea.example.com", "False", "EndpointsNotFound").await;
     let (code, status) = read(master, SHIPS).await;
     assert_eq!((code, &status["reason"]), (503, &json!("ServiceUnavailable")));
     let version = discovered(master).await.unwrap();
     assert_eq!(json!([version["freshness"], version["resources"][0]["resource"]]), json!(["Stale", "ships"]));
     let (code, _) = rest(master, &admin(master), "DELETE", &format!("{SERVICES}/v1.sea.example.com"), None).await;
     assert_eq!(code, 200);
-    eventually("the group goes", async || discovered(master).await.is_none().then_some(())).await;
+    eventually("the group to leave discovery", async || discovered(master).await.is_none().then_some(())).await;
     assert_eq!(read(master, SHIPS).await.0, 404);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_masters_serve_has_its_api_services() {
+async fn built_in_and_custom_apis_have_local_api_services() {
     let dir = tempfile::tempdir().unwrap();
-    let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let master = Master::start(init_config(dir.path(), "m1")).await.unwrap();
     ready(&master).await;
-    available(&master, "v1.", "True", "Local").await;
-    available(&master, "v2.autoscaling", "True", "Local").await;
+    wait_for_available_condition(&master, "v1.", "True", "Local").await;
+    wait_for_available_condition(&master, "v2.autoscaling", "True", "Local").await;
     let definition = json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {"name": "ships.example.com"},
@@ -256,11 +257,11 @@ async fn what_masters_serve_has_its_api_services() {
         },
     });
     let definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-    make(&master, "POST", definitions, definition).await;
-    available(&master, "v1.example.com", "True", "Local").await;
+    send_ok(&master, "POST", definitions, definition).await;
+    wait_for_available_condition(&master, "v1.example.com", "True", "Local").await;
     let path = format!("{definitions}/ships.example.com");
     assert_eq!(rest(&master, &admin(&master), "DELETE", &path, None).await.0, 200);
-    eventually("its APIService goes", async || {
+    eventually("the APIService to be deleted", async || {
         (read(&master, &format!("{SERVICES}/v1.example.com")).await.0 == 404).then_some(())
     })
     .await;

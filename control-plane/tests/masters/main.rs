@@ -1,26 +1,26 @@
-//! Real masters in one process: real TLS, real Raft, real disks, on loopback.
-#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+//! Integration tests that run real masters in one process, with real TLS, Raft and disks, on loopback.
+#![allow(clippy::unwrap_used, reason = "test helpers may unwrap")]
 
 mod aggregation;
 mod audit;
+mod blocked_runtime;
+mod ca_rotation;
 mod certificates;
 mod cluster;
 mod compatibility;
 mod contract;
+mod dual_stack;
 mod fake_node;
 mod floods;
+mod flow_control;
 mod joining;
 mod liveness;
 mod manifests;
 mod operations;
 mod proxy;
-mod released;
-mod rotation;
-mod second_family;
+mod release_compatibility;
 mod secrets;
-mod single;
+mod single_master;
 mod snapshots;
 mod support;
-mod timely;
-mod turns;
 mod webhooks;

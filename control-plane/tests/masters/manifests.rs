@@ -1,4 +1,4 @@
-//! A master applies what is in its folder, with the rights that it really has for that.
+//! A master applies the files in its manifests directory, using its real permissions.
 
 use std::fs;
 
@@ -8,8 +8,8 @@ use xebec_proto::v1::ClusterStatusRequest;
 
 use crate::support::*;
 
-/// A namespace, something in it, and a grant of everything, in an order in which not all can be made at once.
-const SHOP: &str = "
+/// A ConfigMap, its namespace and a cluster-admin binding, ordered so that they cannot all be created in one pass.
+const SHOP_MANIFEST: &str = "
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: prices, namespace: shop}
@@ -26,26 +26,26 @@ subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: jane}]
 ";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_in_a_masters_folder_is_in_the_cluster() {
+async fn manifests_directory_is_applied_and_pruned() {
     let dir = tempfile::tempdir().unwrap();
-    let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let master = Master::start(init_config(dir.path(), "m1")).await.unwrap();
     ready(&master).await;
-    let folder = dir.path().join("manifests");
-    fs::write(folder.join("bad.yaml"), "kind: [").unwrap();
-    fs::write(folder.join("shop.yaml"), SHOP).unwrap();
+    let manifests_dir = dir.path().join("manifests");
+    fs::write(manifests_dir.join("bad.yaml"), "kind: [").unwrap();
+    fs::write(manifests_dir.join("shop.yaml"), SHOP_MANIFEST).unwrap();
     let admin = admin(&master);
-    let has = async |path: &str| get(&master, &admin, path).await.0 == 200;
+    let exists = async |path: &str| get(&master, &admin, path).await.0 == 200;
     let binding = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/shopkeeper";
     for path in ["/api/v1/namespaces/shop/configmaps/prices", binding] {
-        eventually(path, async || has(path).await.then_some(())).await;
+        eventually(path, async || exists(path).await.then_some(())).await;
     }
-    let faults = async || {
+    let only_bad_file_reported = async || {
         let status = cluster(&master).await.status(ClusterStatusRequest {}).await.unwrap().into_inner();
-        let files = status.manifest_faults.into_iter().map(|fault| json!([fault.master, fault.file]));
+        let files = status.manifest_faults.into_iter().map(|error| json!([error.master, error.file]));
         (files.collect::<Vec<_>>() == [json!(["m1", "bad.yaml"])]).then_some(())
     };
-    eventually("the bad file is told of, and no other", faults).await;
-    fs::remove_file(folder.join("shop.yaml")).unwrap();
-    eventually("what it made is deleted", async || (!has(binding).await).then_some(())).await;
+    eventually("only the invalid file is reported", only_bad_file_reported).await;
+    fs::remove_file(manifests_dir.join("shop.yaml")).unwrap();
+    eventually("the objects of the removed file are deleted", async || (!exists(binding).await).then_some(())).await;
     master.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! What operators do: remove and take in again, export, recover, look at metrics.
+//! Operator tasks: removing and rejoining members, snapshots, disaster recovery and metrics.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,19 +24,19 @@ async fn write(master: &Master, name: &str) {
         let (code, _) = rest(master, &admin(master), "POST", CONFIG_MAPS, Some(config_map(name))).await;
         matches!(code, 201 | 409).then_some(())
     };
-    eventually("a write is taken", written).await;
+    eventually("a write is accepted", written).await;
 }
 
 async fn wait_for(master: &Master, name: &str) {
     let path = format!("{CONFIG_MAPS}/{name}");
-    eventually("the object is there", async || (get(master, &admin(master), &path).await.0 == 200).then_some(())).await;
+    eventually("the object exists", async || (get(master, &admin(master), &path).await.0 == 200).then_some(())).await;
 }
 
-async fn three(dirs: &[tempfile::TempDir; 3]) -> [Master; 3] {
-    let m1 = Master::start(first(dirs[0].path(), "m1")).await.unwrap();
+async fn start_three_masters(dirs: &[tempfile::TempDir; 3]) -> [Master; 3] {
+    let m1 = Master::start(init_config(dirs[0].path(), "m1")).await.unwrap();
     let token = token(&m1.join_commands().unwrap().server);
-    let m2 = Master::start(next(dirs[1].path(), "m2", &m1, token.clone())).await.unwrap();
-    let m3 = Master::start(next(dirs[2].path(), "m3", &m2, token)).await.unwrap();
+    let m2 = Master::start(joining_config(dirs[1].path(), "m2", &m1, token.clone())).await.unwrap();
+    let m3 = Master::start(joining_config(dirs[2].path(), "m3", &m2, token)).await.unwrap();
     [m1, m2, m3]
 }
 
@@ -44,55 +44,61 @@ fn dirs() -> [tempfile::TempDir; 3] {
     [(); 3].map(|()| tempfile::tempdir().unwrap())
 }
 
-async fn server_token(master: &Master) -> ServerConfig {
-    let asked = CreateTokenRequest { role: Role::Server.into(), ..CreateTokenRequest::default() };
-    let token = cluster(master).await.create_token(asked).await.unwrap().into_inner().token;
-    next(Path::new(""), "m3", master, token.parse().unwrap())
+async fn join_config(master: &Master) -> ServerConfig {
+    let request = CreateTokenRequest { role: Role::Server.into(), ..CreateTokenRequest::default() };
+    let token = cluster(master).await.create_token(request).await.unwrap().into_inner().token;
+    joining_config(Path::new(""), "m3", master, token.parse().unwrap())
 }
 
-async fn hand_over(master: &Master, to: &str) {
-    let asked = TransferLeaderRequest { to: to.to_owned() };
-    let leader = cluster(master).await.transfer_leader(asked).await.unwrap().into_inner().leader.unwrap();
+async fn transfer_leadership(master: &Master, to: &str) {
+    let request = TransferLeaderRequest { to: to.to_owned() };
+    let leader = cluster(master).await.transfer_leader(request).await.unwrap().into_inner().leader.unwrap();
     assert_eq!(leader.name, to);
 }
 
-/// A removed master, the leader even, notices, stops, and says why; with a token it comes back under its old name.
+/// A removed master, even the leader, detects its removal, stops and reports why. With a token it can rejoin under its
+/// old name.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_master_stops_and_may_join_again() {
     let dirs = dirs();
-    let [m1, m2, m3] = three(&dirs).await;
-    hand_over(&m1, "m3").await;
-    let old =
-        status(&m1).await.members.iter().filter_map(|one| one.member.clone()).find(|one| one.name == "m3").unwrap();
+    let [m1, m2, m3] = start_three_masters(&dirs).await;
+    transfer_leadership(&m1, "m3").await;
+    let old = status(&m1)
+        .await
+        .members
+        .iter()
+        .filter_map(|entry| entry.member.clone())
+        .find(|entry| entry.name == "m3")
+        .unwrap();
     let removal = RemoveMemberRequest { member: "m3".to_owned() };
-    let answer = cluster(&m1).await.remove_member(removal.clone()).await.unwrap().into_inner();
-    assert_eq!((answer.removed.unwrap().id, answer.members.len()), (old.id, 2));
-    let again_refused = cluster(&m2).await.remove_member(removal).await.unwrap_err();
-    assert_eq!(again_refused.code(), tonic::Code::NotFound);
-    let loss = tokio::time::timeout(TIMEOUT, m3.membership_lost()).await.expect("it notices");
+    let response = cluster(&m1).await.remove_member(removal.clone()).await.unwrap().into_inner();
+    assert_eq!((response.removed.unwrap().id, response.members.len()), (old.id, 2));
+    let second_removal = cluster(&m2).await.remove_member(removal).await.unwrap_err();
+    assert_eq!(second_removal.code(), tonic::Code::NotFound);
+    let loss = tokio::time::timeout(TIMEOUT, m3.membership_lost()).await.expect("the master detects its removal");
     assert_eq!(loss, MembershipLoss::Removed);
     assert!(matches!(m3.step_down(loss).await, Err(ServerError::Removed { .. })));
-    assert!(matches!(Master::start(again(dirs[2].path())).await.err(), Some(ServerError::Removed { .. })));
-    let join = server_token(&m2).await.join;
+    assert!(matches!(Master::start(restart_config(dirs[2].path())).await.err(), Some(ServerError::Removed { .. })));
+    let join = join_config(&m2).await.join;
     let m3 = Master::start(ServerConfig { join, ..config(dirs[2].path(), "m3") }).await.unwrap();
     let members = status(&m3).await.members;
-    let new = members.iter().filter_map(|one| one.member.clone()).find(|one| one.name == "m3").unwrap();
+    let new = members.iter().filter_map(|entry| entry.member.clone()).find(|entry| entry.name == "m3").unwrap();
     assert!(new.id != old.id && members.len() == 3, "{members:?}");
     write(&m3, "after").await;
     tokio::join!(m1.shutdown(), m2.shutdown(), m3.shutdown());
 }
 
-/// A member on an emptied store is refused until it is removed.
+/// A member whose store was wiped is rejected until it is removed from the cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_master_that_lost_its_disk_joins_as_a_new_member() {
     let dirs = dirs();
-    let [m1, m2, m3] = three(&dirs).await;
+    let [m1, m2, m3] = start_three_masters(&dirs).await;
     m3.shutdown().await;
     std::fs::remove_dir_all(dirs[2].path().join("store")).unwrap();
-    let refused = Master::start(again(dirs[2].path())).await.err();
+    let refused = Master::start(restart_config(dirs[2].path())).await.err();
     assert!(matches!(refused, Some(ServerError::Emptied { .. })), "{refused:?}");
     let fresh = tempfile::tempdir().unwrap();
-    let join = server_token(&m1).await.join;
+    let join = join_config(&m1).await.join;
     let early = Master::start(ServerConfig { join: join.clone(), ..config(fresh.path(), "m3") }).await.err();
     assert!(early.is_some_and(|error| format!("{error:?}").contains("m3")), "the name is taken");
     cluster(&m2).await.remove_member(RemoveMemberRequest { member: "m3".to_owned() }).await.unwrap();
@@ -101,51 +107,59 @@ async fn a_master_that_lost_its_disk_joins_as_a_new_member() {
     tokio::join!(m1.shutdown(), m2.shutdown(), m3.shutdown());
 }
 
-/// Each master notes the others' addresses within seconds.
-async fn addresses_are_noted(dirs: &[tempfile::TempDir; 3]) {
+/// Waits until each master has recorded the others' addresses, which takes a few seconds.
+async fn wait_for_recorded_addresses(dirs: &[tempfile::TempDir; 3]) {
     let addresses =
         |dir: &tempfile::TempDir| std::fs::read_to_string(dir.path().join("masters.json")).unwrap_or_default();
-    let noted = || dirs.iter().all(|dir| addresses(dir).matches("127.0.0.1").count() == 3);
-    eventually("addresses are noted", async || noted().then_some(())).await;
+    let recorded = || dirs.iter().all(|dir| addresses(dir).matches("127.0.0.1").count() == 3);
+    eventually("the addresses are recorded", async || recorded().then_some(())).await;
 }
 
-/// Bits flip in the middle of one master's log. Alone it does not start, and touches nothing; with the others there it comes back as a
-/// new member, and what was acknowledged is there.
+/// Bits are flipped in the middle of one master's log. Alone, the master fails to start and changes nothing. Once the
+/// others are running, it rejoins as a new member and has every acknowledged write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_master_whose_log_is_damaged_joins_anew_by_itself() {
+async fn master_with_corrupt_wal_rejoins_automatically() {
     let dirs = dirs();
-    let [m1, m2, m3] = three(&dirs).await;
+    let [m1, m2, m3] = start_three_masters(&dirs).await;
     write(&m3, "before").await;
     wait_for(&m3, "before").await;
     let old = status(&m1).await;
-    addresses_are_noted(&dirs).await;
+    wait_for_recorded_addresses(&dirs).await;
     tokio::join!(m1.shutdown(), m2.shutdown(), m3.shutdown());
-    damage_the_log(dirs[2].path());
-    let refused = Master::start(again(dirs[2].path())).await.err().expect("nobody else is there");
-    let told = refused.to_string();
-    assert!(matches!(refused, ServerError::Damaged { .. }) && told.contains("Start the others"), "{told}");
+    corrupt_wal(dirs[2].path());
+    let refused = Master::start(restart_config(dirs[2].path()))
+        .await
+        .err()
+        .expect("startup fails while no other master is running");
+    let message = refused.to_string();
+    assert!(matches!(refused, ServerError::Damaged { .. }) && message.contains("Start the others"), "{message}");
     assert!(dirs[2].path().join("store").exists() && !dirs[2].path().join("store.old").exists());
 
-    let m1 = Master::start(again(dirs[0].path())).await.unwrap();
-    let m2 = Master::start(again(dirs[1].path())).await.unwrap();
+    let m1 = Master::start(restart_config(dirs[0].path())).await.unwrap();
+    let m2 = Master::start(restart_config(dirs[1].path())).await.unwrap();
     write(&m1, "without-m3").await;
-    let m3 = Master::start(again(dirs[2].path())).await.unwrap();
+    let m3 = Master::start(restart_config(dirs[2].path())).await.unwrap();
     for name in ["before", "without-m3"] {
         wait_for(&m3, name).await;
     }
     write(&m3, "after").await;
     let new = status(&m3).await;
     let id = |status: &ClusterStatusResponse| {
-        status.members.iter().filter_map(|one| one.member.clone()).find(|one| one.name == "m3").map(|one| one.id)
+        status
+            .members
+            .iter()
+            .filter_map(|entry| entry.member.clone())
+            .find(|entry| entry.name == "m3")
+            .map(|entry| entry.id)
     };
-    let voters = new.members.iter().filter(|one| one.member.as_ref().is_some_and(|member| member.voter)).count();
+    let voters = new.members.iter().filter(|entry| entry.member.as_ref().is_some_and(|member| member.voter)).count();
     assert!(voters == 3 && id(&new) != id(&old) && new.cluster_id == old.cluster_id, "{new:?}");
     assert!(dirs[2].path().join("store.old").exists(), "the damaged store is kept");
     tokio::join!(m1.shutdown(), m2.shutdown(), m3.shutdown());
 }
 
-/// In the middle of what is written.
-fn damage_the_log(data_dir: &Path) {
+/// Flips bits in the middle of the written part of the first WAL segment.
+fn corrupt_wal(data_dir: &Path) {
     let segment = std::fs::read_dir(data_dir.join("store/wal")).unwrap().map(|entry| entry.unwrap().path());
     let segment = segment.filter(|path| path.extension().is_some_and(|name| name == "seg")).min().unwrap();
     let mut bytes = std::fs::read(&segment).unwrap();
@@ -154,46 +168,46 @@ fn damage_the_log(data_dir: &Path) {
     std::fs::write(segment, bytes).unwrap();
 }
 
-/// One of three recovers; the others, when they start, go over to it by themselves.
+/// One of three masters is recovered. The others join the recovered cluster automatically when they start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn others_join_a_recovered_cluster_by_themselves() {
+async fn other_masters_join_a_recovered_cluster_automatically() {
     let dirs = dirs();
-    let [m1, m2, m3] = three(&dirs).await;
+    let [m1, m2, m3] = start_three_masters(&dirs).await;
     write(&m1, "before").await;
     let before = status(&m1).await;
     for master in [&m1, &m2, &m3] {
         wait_for(master, "before").await;
     }
-    addresses_are_noted(&dirs).await;
+    wait_for_recorded_addresses(&dirs).await;
     m1.shutdown().await;
     let refused = disaster::recover(dirs[0].path()).await.err();
     assert!(matches!(refused, Some(ServerError::NotLost { .. })), "{refused:?}");
     tokio::join!(m2.shutdown(), m3.shutdown());
-    let begun = disaster::recover(dirs[1].path()).await.unwrap();
-    assert!(begun.revision > before.revision + 1_000_000);
-    let m2 = Master::start(again(dirs[1].path())).await.unwrap();
+    let recovered = disaster::recover(dirs[1].path()).await.unwrap();
+    assert!(recovered.revision > before.revision + 1_000_000);
+    let m2 = Master::start(restart_config(dirs[1].path())).await.unwrap();
     ready(&m2).await;
     wait_for(&m2, "before").await;
     write(&m2, "alone").await;
-    let m1 = Master::start(again(dirs[0].path())).await.unwrap();
-    let m3 = Master::start(again(dirs[2].path())).await.unwrap();
+    let m1 = Master::start(restart_config(dirs[0].path())).await.unwrap();
+    let m3 = Master::start(restart_config(dirs[2].path())).await.unwrap();
     for master in [&m1, &m3] {
         wait_for(master, "alone").await;
     }
     write(&m3, "together").await;
     let after = status(&m1).await;
-    assert_eq!((after.cluster_id, after.members.len()), (begun.cluster_id, 3));
+    assert_eq!((after.cluster_id, after.members.len()), (recovered.cluster_id, 3));
     assert_eq!(after.supersedes, [before.cluster_id]);
     tokio::join!(m1.shutdown(), m2.shutdown(), m3.shutdown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_is_exported_restored_and_measured() {
+async fn snapshot_is_saved_and_restored_and_metrics_are_served() {
     let (dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let m1 = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let m1 = Master::start(init_config(dir.path(), "m1")).await.unwrap();
     write(&m1, "kept").await;
     let file = elsewhere.path().join("state.snap");
-    export(&m1, &file).await;
+    save_snapshot(&m1, &file).await;
     write(&m1, "late").await;
     metrics(&m1).await;
     m1.shutdown().await;
@@ -204,10 +218,10 @@ async fn a_state_is_exported_restored_and_measured() {
     let options = xebec_control_plane::server::RestoreOptions {
         data_dir: elsewhere.path().join("data"),
         pki: Some(dir.path().join("pki")),
-        config: ServerConfig { listen: free(), peer_listen: free(), ..config(dir.path(), "m9") },
+        config: ServerConfig { listen: free_address(), peer_listen: free_address(), ..config(dir.path(), "m9") },
     };
     disaster::restore(&file, &options).await.unwrap();
-    let m9 = Master::start(again(&options.data_dir)).await.unwrap();
+    let m9 = Master::start(restart_config(&options.data_dir)).await.unwrap();
     ready(&m9).await;
     wait_for(&m9, "kept").await;
     assert_eq!(get(&m9, &admin(&m9), &format!("{CONFIG_MAPS}/late")).await.0, 404);
@@ -215,11 +229,11 @@ async fn a_state_is_exported_restored_and_measured() {
     m9.shutdown().await;
 }
 
-/// One of three is left. It shows what it has to whoever is content with that, and refuses all others soon.
+/// With one of three masters left, stale reads succeed and linearizable reads fail quickly.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_minority_reads_what_it_has_and_promises_nothing() {
+async fn minority_serves_stale_reads_and_rejects_linearizable_reads() {
     let dirs = dirs();
-    let [m1, m2, m3] = three(&dirs).await;
+    let [m1, m2, m3] = start_three_masters(&dirs).await;
     write(&m1, "kept").await;
     wait_for(&m1, "kept").await;
     let report = cluster(&m2).await.hash_check(HashCheckRequest {}).await.unwrap().into_inner();
@@ -243,16 +257,16 @@ async fn a_minority_reads_what_it_has_and_promises_nothing() {
     m1.shutdown().await;
 }
 
-/// An address that was free a moment ago: a restored master must know its ports before it starts.
-pub(crate) fn free() -> std::net::SocketAddr {
+/// Returns an address that was just free. A restored master must know its ports before it starts.
+pub(crate) fn free_address() -> std::net::SocketAddr {
     std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).unwrap()
 }
 
-pub(crate) async fn export(master: &Master, path: &Path) {
+pub(crate) async fn save_snapshot(master: &Master, path: &Path) {
     let mut parts = cluster(master).await.snapshot(SnapshotRequest {}).await.unwrap().into_inner();
     let mut bytes = Vec::new();
     let end = loop {
-        let part = parts.message().await.unwrap().expect("it ends with a checksum");
+        let part = parts.message().await.unwrap().expect("the stream ends with a checksum");
         bytes.extend_from_slice(&part.data);
         if let Some(end) = part.end {
             break end;
@@ -263,7 +277,7 @@ pub(crate) async fn export(master: &Master, path: &Path) {
 }
 
 async fn metrics(master: &Master) {
-    assert_eq!(get(master, &nobody(master), "/metrics").await.0, 401);
+    assert_eq!(get(master, &anonymous(master), "/metrics").await.0, 401);
     let (code, text) = get(master, &admin(master), "/metrics").await;
     let text = text.as_str().unwrap_or_default();
     assert_eq!(code, 200);
@@ -278,19 +292,19 @@ async fn metrics(master: &Master) {
     }
 }
 
-/// Three masters and a snapshot of them, with m1 stopped.
+/// Starts three masters, saves a snapshot and stops m1.
 async fn ready_to_restore(dirs: &[tempfile::TempDir; 3]) -> ([Master; 2], std::path::PathBuf) {
-    let [m1, m2, m3] = three(dirs).await;
+    let [m1, m2, m3] = start_three_masters(dirs).await;
     write(&m1, "kept").await;
-    addresses_are_noted(dirs).await;
+    wait_for_recorded_addresses(dirs).await;
     let file = dirs[0].path().join("state.snap");
-    export(&m1, &file).await;
+    save_snapshot(&m1, &file).await;
     m1.shutdown().await;
     ([m2, m3], file)
 }
 
 fn in_place(data_dir: &Path) -> disaster::RestoreOptions {
-    disaster::RestoreOptions { data_dir: data_dir.to_owned(), pki: None, config: again(data_dir) }
+    disaster::RestoreOptions { data_dir: data_dir.to_owned(), pki: None, config: restart_config(data_dir) }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -298,42 +312,44 @@ async fn a_restore_does_not_replace_a_master_of_a_running_cluster() {
     let (dirs, spare) = (dirs(), tempfile::tempdir().unwrap());
     let ([m2, m3], file) = ready_to_restore(&dirs).await;
     write(&m2, "later").await;
-    let members = status(&m2).await.members.into_iter().filter_map(|one| one.member);
+    let members = status(&m2).await.members.into_iter().filter_map(|entry| entry.member);
     let m1_address = members.into_iter().find(|member| member.name == "m1").unwrap().api_address;
     let new_machine = |listen| disaster::RestoreOptions {
         data_dir: spare.path().to_owned(),
         pki: Some(dirs[0].path().join("pki")),
-        config: ServerConfig { listen, peer_listen: free(), ..config(spare.path(), "m1") },
+        config: ServerConfig { listen, peer_listen: free_address(), ..config(spare.path(), "m1") },
     };
     for options in [in_place(dirs[0].path()), new_machine(m1_address.parse().unwrap())] {
         let refused = disaster::restore(&file, &options).await.err();
         assert!(matches!(refused, Some(ServerError::StillRunning { .. })), "{refused:?}");
         assert!(!options.data_dir.join("store.old").exists());
     }
-    let (_, mut running) = disaster::restore_and_report(&file, &new_machine(free())).await.unwrap();
+    let (_, mut running) = disaster::restore_and_report(&file, &new_machine(free_address())).await.unwrap();
     running.sort();
-    assert_eq!(running, ["m2", "m3"], "at another address it is a copy");
+    assert_eq!(running, ["m2", "m3"], "a restore at another address is allowed as a copy");
     tokio::join!(m2.shutdown(), m3.shutdown());
 }
 
-/// The old masters were started too early, and have a leader.
+/// The old masters were started too early and have elected a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_masters_that_have_a_leader_leave_for_the_restored_cluster() {
+async fn old_masters_with_a_leader_move_to_the_restored_cluster() {
     let dirs = dirs();
     let ([m2, m3], file) = ready_to_restore(&dirs).await;
     tokio::join!(m2.shutdown(), m3.shutdown());
     let restored = disaster::restore(&file, &in_place(dirs[0].path())).await.unwrap();
-    let m2 = Master::start(again(dirs[1].path())).await.unwrap();
-    let m3 = Master::start(again(dirs[2].path())).await.unwrap();
+    let m2 = Master::start(restart_config(dirs[1].path())).await.unwrap();
+    let m3 = Master::start(restart_config(dirs[2].path())).await.unwrap();
     write(&m2, "in-the-old-cluster").await;
-    let m1 = Master::start(again(dirs[0].path())).await.unwrap();
+    let m1 = Master::start(restart_config(dirs[0].path())).await.unwrap();
     let leave = async |master: Master| {
-        let loss = tokio::time::timeout(TIMEOUT * 6, master.membership_lost()).await.expect("it finds out");
+        let loss = tokio::time::timeout(TIMEOUT * 6, master.membership_lost())
+            .await
+            .expect("the master detects the restored cluster");
         assert!(matches!(&loss, MembershipLoss::LeftBehind { cluster_id, .. } if *cluster_id == restored.cluster_id));
         master.step_down(loss).await.unwrap();
     };
     tokio::join!(leave(m2), leave(m3));
-    let m2 = Master::start(again(dirs[1].path())).await.unwrap();
+    let m2 = Master::start(restart_config(dirs[1].path())).await.unwrap();
     write(&m2, "together").await;
     wait_for(&m1, "together").await;
     tokio::join!(m1.shutdown(), m2.shutdown());
@@ -342,11 +358,12 @@ async fn old_masters_that_have_a_leader_leave_for_the_restored_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_store_quota_warns_then_refuses_growth_and_lets_deletes_through() {
     let dir = tempfile::tempdir().unwrap();
-    let m1 =
-        Master::start(ServerConfig { store_quota: "2Mi".parse().unwrap(), ..first(dir.path(), "m1") }).await.unwrap();
+    let m1 = Master::start(ServerConfig { store_quota: "2Mi".parse().unwrap(), ..init_config(dir.path(), "m1") })
+        .await
+        .unwrap();
     let (admin, leaked) = (admin(&m1), "/api/v1/namespaces/leak/configmaps");
-    create_soon(&m1, "/api/v1/namespaces", json!({"metadata": {"name": "leak"}})).await;
-    create_soon(&m1, leaked, json!({"metadata": {"name": "held", "finalizers": ["example.org/held"]}})).await;
+    create_with_retry(&m1, "/api/v1/namespaces", json!({"metadata": {"name": "leak"}})).await;
+    create_with_retry(&m1, leaked, json!({"metadata": {"name": "held", "finalizers": ["example.org/held"]}})).await;
     let has_event = async |reason: &str| {
         let events = get(&m1, &admin, "/api/v1/namespaces/default/events").await.1;
         events["items"].as_array()?.iter().any(|event| event["reason"] == reason).then_some(())
@@ -361,8 +378,8 @@ async fn the_store_quota_warns_then_refuses_growth_and_lets_deletes_through() {
         }
         eventually(reason, async || has_event(reason).await).await;
     }
-    let (code, refusal) = leak().await;
-    assert!(code == 507 && refusal.to_string().contains("--store-quota"), "{code} {refusal}");
+    let (code, error_body) = leak().await;
+    assert!(code == 507 && error_body.to_string().contains("--store-quota"), "{code} {error_body}");
     let metrics = get(&m1, &admin, "/metrics").await.1;
     assert!(metrics.as_str().unwrap().contains("xebec_store_quota_bytes 2097152"), "{metrics}");
 

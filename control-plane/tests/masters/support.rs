@@ -1,4 +1,4 @@
-//! Masters on free ports of loopback, and clients for them.
+//! Test helpers: masters on free loopback ports, and clients for them.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -23,20 +23,20 @@ use xebec_test_support::wait;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 const LOOPBACK: [u8; 4] = [127, 0, 0, 1];
-const AUTHORITY: &str = "certificate-authority-data:";
+const CA_DATA_KEY: &str = "certificate-authority-data:";
 
-/// A master that starts a cluster in this directory.
-pub(crate) fn first(data_dir: &Path, name: &str) -> ServerConfig {
+/// Returns the configuration of a master that initializes a cluster in `data_dir`.
+pub(crate) fn init_config(data_dir: &Path, name: &str) -> ServerConfig {
     ServerConfig { cluster_init: true, ..config(data_dir, name) }
 }
 
-/// A master that joins with the token of a join command.
-pub(crate) fn next(data_dir: &Path, name: &str, server: &Master, token: JoinToken) -> ServerConfig {
+/// Returns the configuration of a master that joins `server` with `token`.
+pub(crate) fn joining_config(data_dir: &Path, name: &str, server: &Master, token: JoinToken) -> ServerConfig {
     ServerConfig { join: Some(Join { server: endpoint(server), token }), ..config(data_dir, name) }
 }
 
-/// A master that was started before.
-pub(crate) fn again(data_dir: &Path) -> ServerConfig {
+/// Returns the configuration that restarts a master from its data directory.
+pub(crate) fn restart_config(data_dir: &Path) -> ServerConfig {
     ServerConfig { data_dir: data_dir.to_owned(), ..ServerConfig::default() }
 }
 
@@ -56,18 +56,18 @@ pub(crate) fn endpoint(master: &Master) -> Endpoint {
     master.api_address().parse().unwrap()
 }
 
-/// The token in a join command.
+/// Extracts the token from a join command.
 pub(crate) fn token(command: &str) -> JoinToken {
     command.split(['=', ' ']).nth(1).unwrap().parse().unwrap()
 }
 
-/// What a kubeconfig holds under a key.
+/// Returns the value of `key` in a kubeconfig file.
 pub(crate) fn from_kubeconfig(kubeconfig: &Path, key: &str) -> String {
     value(&std::fs::read_to_string(kubeconfig).unwrap(), key).to_owned()
 }
 
-/// The data that a kubeconfig's text holds under a key.
-pub(crate) fn inline(text: &str, key: &str) -> Vec<u8> {
+/// Returns the base64-decoded value of `key` in kubeconfig text.
+pub(crate) fn inline_data(text: &str, key: &str) -> Vec<u8> {
     STANDARD.decode(value(text, key)).unwrap()
 }
 
@@ -79,34 +79,34 @@ fn decoded(kubeconfig: &Path, key: &str) -> Vec<u8> {
     STANDARD.decode(from_kubeconfig(kubeconfig, key)).unwrap()
 }
 
-/// TLS as whom a kubeconfig is for.
-pub(crate) fn tls_of(kubeconfig: &Path) -> Arc<ClientConfig> {
+/// Returns the TLS configuration for the kubeconfig's user.
+pub(crate) fn tls_from_kubeconfig(kubeconfig: &Path) -> Arc<ClientConfig> {
     let certificate = decoded(kubeconfig, "client-certificate-data:");
     let identity = ClientIdentity::from_pem(&certificate, &decoded(kubeconfig, "client-key-data:")).unwrap();
-    client_config(&decoded(kubeconfig, AUTHORITY), Some(identity)).unwrap()
+    client_config(&decoded(kubeconfig, CA_DATA_KEY), Some(identity)).unwrap()
 }
 
-/// TLS as nobody.
-pub(crate) fn tls_of_nobody(kubeconfig: &Path) -> Arc<ClientConfig> {
-    client_config(&decoded(kubeconfig, AUTHORITY), None).unwrap()
+/// Returns a TLS configuration without a client certificate.
+pub(crate) fn anonymous_tls_from_kubeconfig(kubeconfig: &Path) -> Arc<ClientConfig> {
+    client_config(&decoded(kubeconfig, CA_DATA_KEY), None).unwrap()
 }
 
-/// TLS as the admin.
+/// Returns the TLS configuration for the admin.
 pub(crate) fn admin(master: &Master) -> Arc<ClientConfig> {
-    tls_of(&master.admin_kubeconfig())
+    tls_from_kubeconfig(&master.admin_kubeconfig())
 }
 
-/// TLS as nobody.
-pub(crate) fn nobody(master: &Master) -> Arc<ClientConfig> {
-    tls_of_nobody(&master.admin_kubeconfig())
+/// Returns a TLS configuration without a client certificate.
+pub(crate) fn anonymous(master: &Master) -> Arc<ClientConfig> {
+    anonymous_tls_from_kubeconfig(&master.admin_kubeconfig())
 }
 
-/// The Cluster service, as the admin.
+/// Returns a Cluster service client authenticated as the admin.
 pub(crate) async fn cluster(master: &Master) -> ClusterClient<Channel> {
     ClusterClient::new(dial(&endpoint(master), admin(master), TIMEOUT).await.unwrap())
 }
 
-/// An HTTP/1.1 request on a connection of its own: status and body.
+/// Sends an HTTP/1.1 request on a new connection and returns the status code and body.
 pub(crate) async fn rest(
     master: &Master,
     tls: &Arc<ClientConfig>,
@@ -118,7 +118,7 @@ pub(crate) async fn rest(
     (parts.status.as_u16(), body)
 }
 
-/// A connection to the master on which nothing is said yet.
+/// Opens a TLS connection to the master without sending a request.
 pub(crate) async fn connect(master: &Master, tls: &Arc<ClientConfig>) -> TlsStream<TcpStream> {
     let endpoint = endpoint(master);
     let tcp = TcpStream::connect(endpoint.to_string()).await.unwrap();
@@ -126,7 +126,7 @@ pub(crate) async fn connect(master: &Master, tls: &Arc<ClientConfig>) -> TlsStre
     tokio_rustls::TlsConnector::from(tls.clone()).connect(name, tcp).await.unwrap()
 }
 
-/// A request with headers of its own, and all of the answer.
+/// Sends a request with extra headers and returns the response head and body.
 pub(crate) async fn exchange(
     master: &Master,
     tls: &Arc<ClientConfig>,
@@ -146,27 +146,28 @@ pub(crate) async fn exchange(
         true => request,
         false => request.header("content-type", "application/json"),
     };
-    let answer = sender.send_request(request.body(Full::new(bytes::Bytes::from(bytes))).unwrap()).await.unwrap();
-    let (parts, body) = answer.into_parts();
+    let response = sender.send_request(request.body(Full::new(bytes::Bytes::from(bytes))).unwrap()).await.unwrap();
+    let (parts, body) = response.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let text = || Value::String(String::from_utf8_lossy(&body).into());
     (parts, serde_json::from_slice(&body).unwrap_or_else(|_| text()))
 }
 
-/// GET, as whoever `tls` says.
+/// Sends a GET request with the identity in `tls`.
 pub(crate) async fn get(master: &Master, tls: &Arc<ClientConfig>, path: &str) -> (u16, Value) {
     rest(master, tls, "GET", path, None).await
 }
 
-/// Tries until it is so.
-pub(crate) async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+/// Retries `attempt` until it returns a value. Panics after `TIMEOUT`.
+pub(crate) async fn eventually<T>(description: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
     let found =
-        wait::until_async(what, TIMEOUT, async || attempt().await.ok_or_else(|| wait::reason("timed out"))).await;
+        wait::until_async(description, TIMEOUT, async || attempt().await.ok_or_else(|| wait::reason("timed out")))
+            .await;
     found.unwrap_or_else(|error| panic!("{error:#}"))
 }
 
-/// Creates it as the admin, as soon as that is possible.
-pub(crate) async fn create_soon(master: &Master, path: &str, body: Value) {
+/// Creates an object as the admin, retrying until it succeeds.
+pub(crate) async fn create_with_retry(master: &Master, path: &str, body: Value) {
     eventually(path, async || {
         let (code, _) = rest(master, &admin(master), "POST", path, Some(body.clone())).await;
         (code == 201).then_some(())
@@ -174,13 +175,12 @@ pub(crate) async fn create_soon(master: &Master, path: &str, body: Value) {
     .await;
 }
 
-/// Waits until a master can answer for the cluster.
+/// Waits until the master's `/readyz` succeeds.
 pub(crate) async fn ready(master: &Master) {
-    let nobody = nobody(master);
-    eventually("ready", async || (get(master, &nobody, "/readyz").await.0 == 200).then_some(())).await;
+    let anonymous = anonymous(master);
+    eventually("ready", async || (get(master, &anonymous, "/readyz").await.0 == 200).then_some(())).await;
 }
 
-/// A small object.
 pub(crate) fn config_map(name: &str) -> Value {
     serde_json::json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"k": "v"}})
 }

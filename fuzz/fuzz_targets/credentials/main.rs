@@ -1,17 +1,17 @@
-//! What callers show: tokens of ServiceAccounts, certificates, and requests for certificates; and encrypted Secrets.
+//! Credentials (ServiceAccount tokens, certificates and certificate requests) and encrypted Secrets.
 #![cfg_attr(not(test), no_main)]
 
 mod authn;
 mod pki;
 
 use libfuzzer_sys::fuzz_target;
-use xebec_control_plane::encryption::{Key, key_of};
-use xebec_control_plane::fuzzing;
+use xebec_apiserver::encryption::{Key, key_id_of};
+use xebec_apiserver::fuzzing;
 
 /// A stored Secret, and the text form of a key.
 fn secret(bytes: &[u8]) {
     fuzzing::encrypted_secret(bytes);
-    if let Some(id) = key_of(bytes) {
+    if let Some(id) = key_id_of(bytes) {
         assert_eq!(id.to_string().parse(), Ok(id));
     }
     drop(String::from_utf8_lossy(bytes).parse::<Key>());
@@ -23,7 +23,7 @@ fuzz_target!(|bytes: &[u8]| {
         0 => authn::token(&String::from_utf8_lossy(rest)),
         1 => authn::claims(rest),
         2 => authn::certificate(rest),
-        3 => pki::damaged(rest),
+        3 => pki::corrupted_request(rest),
         4 => secret(rest),
         _ => pki::request(rest),
     }

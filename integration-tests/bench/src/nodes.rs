@@ -1,35 +1,31 @@
-//! Simulated nodes: what each says it is. There are no machines behind them.
+//! The Node objects that simulated nodes report. No machines back them.
 
 use std::net::Ipv4Addr;
 
 use serde_json::{Value, json};
 
-/// The label of a node's zone.
 pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
-/// The label of a node's own name.
 pub(crate) const HOST: &str = "kubernetes.io/hostname";
-/// The label of its kind of disk.
+/// The label for a node's disk type.
 pub(crate) const DISK: &str = "bench.example/disk";
-/// The quick kind, which half of the nodes of each zone have.
+/// The fast disk type, which half of the nodes in each zone have.
 pub(crate) const SSD: &str = "ssd";
-/// Nodes are in so many zones.
+/// Number of zones.
 pub(crate) const ZONES: usize = 10;
-/// Masters give ranges of it to thousands of nodes; their default is for hundreds.
+/// Large enough to give thousands of nodes a pod CIDR; the default suffices only for hundreds.
 pub(crate) const CLUSTER_CIDR: &str = "10.128.0.0/9";
-/// The first address of the block that is kept for benchmarks.
-const FIRST: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
+/// The first address of the range reserved for benchmarks.
+const BASE_ADDRESS: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
 
-/// What a node is called.
 pub(crate) fn name(number: usize) -> String {
     format!("node-{number:05}")
 }
 
-/// Which node is called this.
+/// Parses the node number from a node name.
 pub(crate) fn number(name: &str) -> Option<usize> {
     name.strip_prefix("node-")?.parse().ok()
 }
 
-/// Where it is.
 pub(crate) fn zone(number: usize) -> usize {
     number % ZONES
 }
@@ -38,12 +34,12 @@ pub(crate) fn has_ssd(number: usize) -> bool {
     (number / ZONES).is_multiple_of(2)
 }
 
-/// Nobody answers there.
+/// Returns the node's address. Nothing listens on it.
 pub(crate) fn address(number: usize) -> Ipv4Addr {
-    Ipv4Addr::from_bits(FIRST.to_bits() + number as u32 + 1)
+    Ipv4Addr::from_bits(BASE_ADDRESS.to_bits() + number as u32 + 1)
 }
 
-/// The Node without its conditions, as an agent describes it.
+/// Returns the Node without its conditions, as an agent reports it.
 pub(crate) fn node(number: usize) -> Value {
     let (name, address) = (name(number), address(number).to_string());
     let disk = if has_ssd(number) { SSD } else { "hdd" };
@@ -66,7 +62,7 @@ pub(crate) fn node(number: usize) -> Value {
     })
 }
 
-/// The conditions of one that is well. Until it `is_ready`, its pods have no network.
+/// Returns the conditions of a healthy node. Unless `is_ready`, it reports that the pod network is not ready.
 pub(crate) fn conditions(is_ready: bool) -> Value {
     let condition = |condition_type: &str, status: &str, reason: &str| json!({"type": condition_type, "status": status, "reason": reason, "message": ""});
     let ready = if is_ready { ("True", "AgentReady") } else { ("False", "NetworkNotReady") };
@@ -83,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_differ_and_are_known_by_their_names() {
+    fn name_address_and_zone_derive_from_the_node_number() {
         assert_eq!(number(&name(4711)), Some(4711));
         assert_eq!(
             [0, 255, 65_535].map(address),
@@ -93,8 +89,8 @@ mod tests {
     }
 
     #[test]
-    fn half_of_each_zone_has_a_quick_disk() {
-        let quick = |in_zone: usize| (0..200).filter(|node| zone(*node) == in_zone && has_ssd(*node)).count();
-        assert!((0..ZONES).all(|zone| quick(zone) == 10));
+    fn half_of_the_nodes_in_each_zone_have_an_ssd() {
+        let ssd_count = |in_zone: usize| (0..200).filter(|node| zone(*node) == in_zone && has_ssd(*node)).count();
+        assert!((0..ZONES).all(|zone| ssd_count(zone) == 10));
     }
 }

@@ -1,7 +1,7 @@
-"""What programs on the Python client do to a cluster, as one story: typed and dynamic, watches that go on where they ended, every kind
-of patch, and streams into a pod. Ends with the first thing that is not as it should be.
+"""Exercises a cluster as applications on the Python client do: typed and dynamic requests, resumed watches, every patch type, and
+streams to a pod. Exits at the first failure.
 
-It takes the cluster from KUBECONFIG; its one argument is the namespace to work in.
+Reads the cluster from KUBECONFIG. The only argument is the namespace to work in.
 """
 
 import sys
@@ -14,43 +14,43 @@ from kubernetes.dynamic.exceptions import ConflictError, NotFoundError, Unproces
 from kubernetes.stream import portforward, stream
 
 NAMESPACE = sys.argv[1]
-PATIENCE = 60
+TIMEOUT_SECONDS = 60
 
 
-def check(condition, *seen):
+def check(condition, *details):
     if not condition:
-        raise AssertionError(f"not as expected: {seen}")
+        raise AssertionError(f"check failed: {details}")
 
 
-def until(what, look):
-    give_up = time.monotonic() + PATIENCE
+def wait_until(what, poll):
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while True:
-        found = look()
+        found = poll()
         if found:
             return found
-        check(time.monotonic() < give_up, what)
+        check(time.monotonic() < deadline, what)
         time.sleep(0.1)
 
 
 @contextmanager
-def refused(code):
+def expect_status(code):
     try:
         yield
     except ApiException as error:
         check(error.status == code, error)
     else:
-        raise AssertionError(f"expected {code}")
+        raise AssertionError(f"expected HTTP status {code}")
 
 
 def config_map(name, value="v"):
     return client.V1ConfigMap(metadata=client.V1ObjectMeta(name=name, labels={"app": "typed"}), data={"k": value})
 
 
-def typed_objects(core):
-    """POST carries neither content type nor kind; PATCH is strategic by default, and a JSON patch when it is a list."""
+def check_typed_client(core):
+    """The client POSTs without a content type or kind. PATCH is a strategic merge patch, or a JSON patch if the body is a list."""
     created = core.create_namespaced_config_map(NAMESPACE, config_map("typed"))
     check(created.metadata.uid and created.metadata.creation_timestamp, created)
-    with refused(409):
+    with expect_status(409):
         core.create_namespaced_config_map(NAMESPACE, config_map("typed"))
     patched = core.patch_namespaced_config_map("typed", NAMESPACE, {"data": {"more": "x"}})
     check(patched.data == {"k": "v", "more": "x"}, patched.data)
@@ -58,17 +58,17 @@ def typed_objects(core):
     check(patched.data == {"k": "v"}, patched.data)
     patched.data["k"] = "replaced"
     check(core.replace_namespaced_config_map("typed", NAMESPACE, patched).data["k"] == "replaced")
-    with refused(409):
+    with expect_status(409):
         core.replace_namespaced_config_map("typed", NAMESPACE, patched)
-    with refused(422):
+    with expect_status(422):
         core.create_namespaced_config_map(NAMESPACE, config_map("Not a name"))
     dry = core.create_namespaced_config_map(NAMESPACE, config_map("dry"), dry_run="All")
     check(dry.metadata.name == "dry")
-    with refused(404):
+    with expect_status(404):
         core.read_namespaced_config_map("dry", NAMESPACE)
 
 
-def pages(core):
+def check_pagination(core):
     for number in range(5):
         core.create_namespaced_config_map(NAMESPACE, config_map(f"page-{number}"))
     names, token = [], None
@@ -83,18 +83,18 @@ def pages(core):
     check(not core.list_namespaced_config_map(NAMESPACE, label_selector="app=typed").items)
 
 
-def watches(core):
-    """What happened between two watches is in the second one."""
+def check_watches(core):
+    """A resumed watch delivers the changes that happened since the previous watch ended."""
     start = core.list_namespaced_config_map(NAMESPACE).metadata.resource_version
 
     def changes(resource_version, count):
-        watching, seen = watch.Watch(), []
+        watcher, seen = watch.Watch(), []
         lister = core.list_namespaced_config_map
-        for event in watching.stream(lister, NAMESPACE, resource_version=resource_version, timeout_seconds=PATIENCE):
+        for event in watcher.stream(lister, NAMESPACE, resource_version=resource_version, timeout_seconds=TIMEOUT_SECONDS):
             seen.append((event["type"], event["object"].metadata.name))
             if len(seen) == count:
-                watching.stop()
-        return seen, watching.resource_version
+                watcher.stop()
+        return seen, watcher.resource_version
 
     core.create_namespaced_config_map(NAMESPACE, config_map("seen"))
     seen, resume = changes(start, 1)
@@ -105,8 +105,8 @@ def watches(core):
     check(seen == [("MODIFIED", "seen"), ("DELETED", "seen")], seen)
 
 
-def dynamic_objects(api):
-    """A kind known by its name alone, as found by discovery."""
+def check_dynamic_client(api):
+    """The dynamic client finds a resource through discovery, given only its API version and kind."""
     maps = dynamic.DynamicClient(api).resources.get(api_version="v1", kind="ConfigMap")
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "dynamic"}, "data": {"k": "v"}}
     maps.create(body=body, namespace=NAMESPACE)
@@ -118,23 +118,23 @@ def dynamic_objects(api):
         patched = maps.patch(name="dynamic", namespace=NAMESPACE, body=patch, content_type=content_type)
         check(patched.data.k == expected, patched)
     applied = maps.server_side_apply(body=body, namespace=NAMESPACE, field_manager="a", force_conflicts=True)
-    check("a" in [one.manager for one in applied.metadata.managedFields], applied)
+    check("a" in [entry.manager for entry in applied.metadata.managedFields], applied)
     other = {**body, "data": {"k": "other"}}
     try:
         maps.server_side_apply(body=other, namespace=NAMESPACE, field_manager="b")
-        raise AssertionError("two may not own a field")
+        raise AssertionError("expected a conflict between two field managers")
     except ConflictError as conflict:
         check(".data.k" in str(conflict.body), conflict.body)
     check(maps.get(namespace=NAMESPACE, field_selector="metadata.name=dynamic").items[0].data.k == "v")
     maps.delete(name="dynamic", namespace=NAMESPACE)
     try:
         maps.get(name="dynamic", namespace=NAMESPACE)
-        raise AssertionError("it is gone")
+        raise AssertionError("the ConfigMap still exists after its deletion")
     except NotFoundError:
         pass
 
 
-DEFINITION = {
+CRD = {
     "apiVersion": "apiextensions.k8s.io/v1",
     "kind": "CustomResourceDefinition",
     "metadata": {"name": "snakes.python.example.com"},
@@ -163,47 +163,47 @@ DEFINITION = {
 }
 
 
-def custom_objects(api):
+def check_custom_resources(api):
     extensions = client.ApiextensionsV1Api(api)
-    name = DEFINITION["metadata"]["name"]
-    utils.create_from_dict(api, DEFINITION)
+    name = CRD["metadata"]["name"]
+    utils.create_from_dict(api, CRD)
 
     def established():
         conditions = extensions.read_custom_resource_definition(name).status.conditions or []
-        return any(one.type == "Established" and one.status == "True" for one in conditions)
+        return any(condition.type == "Established" and condition.status == "True" for condition in conditions)
 
-    until("the definition is established", established)
-    place = ("python.example.com", "v1", NAMESPACE, "snakes")
+    wait_until("the CRD is established", established)
+    resource_path = ("python.example.com", "v1", NAMESPACE, "snakes")
     custom = client.CustomObjectsApi(api)
     snake = {"apiVersion": "python.example.com/v1", "kind": "Snake", "metadata": {"name": "kaa"}, "spec": {"length": 9}}
-    custom.create_namespaced_custom_object(*place, snake)
-    check(custom.list_namespaced_custom_object(*place)["items"][0]["spec"]["length"] == 9)
-    custom.patch_namespaced_custom_object_status(*place, "kaa", {"status": {"awake": True}})
-    check(custom.get_namespaced_custom_object(*place, "kaa")["status"]["awake"] is True)
+    custom.create_namespaced_custom_object(*resource_path, snake)
+    check(custom.list_namespaced_custom_object(*resource_path)["items"][0]["spec"]["length"] == 9)
+    custom.patch_namespaced_custom_object_status(*resource_path, "kaa", {"status": {"awake": True}})
+    check(custom.get_namespaced_custom_object(*resource_path, "kaa")["status"]["awake"] is True)
 
     resource = dynamic.DynamicClient(api).resources.get(api_version="python.example.com/v1", kind="Snake")
     try:
         resource.create(body={**snake, "metadata": {"name": "short"}, "spec": {"length": 0}}, namespace=NAMESPACE)
-        raise AssertionError("it is too short")
+        raise AssertionError("a spec.length below the minimum was accepted")
     except UnprocessibleEntityError as error:
         check("spec.length" in str(error.body), error.body)
-    for event in resource.watch(namespace=NAMESPACE, timeout=PATIENCE):
+    for event in resource.watch(namespace=NAMESPACE, timeout=TIMEOUT_SECONDS):
         check((event["type"], event["object"].metadata.name) == ("ADDED", "kaa"), event)
         break
-    custom.delete_namespaced_custom_object(*place, "kaa")
+    custom.delete_namespaced_custom_object(*resource_path, "kaa")
     extensions.delete_custom_resource_definition(name)
 
 
-def access(api):
+def check_auth(api):
     authorization = client.AuthorizationV1Api(api)
     attributes = client.V1ResourceAttributes(verb="create", resource="pods", namespace=NAMESPACE)
     spec = client.V1SelfSubjectAccessReviewSpec(resource_attributes=attributes)
     review = authorization.create_self_subject_access_review(client.V1SelfSubjectAccessReview(spec=spec))
     check(review.status.allowed, review)
-    who = client.AuthenticationV1Api(api).create_self_subject_review(client.V1SelfSubjectReview())
-    check(who.status.user_info.username.startswith("system:serviceaccount:clients:"), who)
+    identity = client.AuthenticationV1Api(api).create_self_subject_review(client.V1SelfSubjectReview())
+    check(identity.status.user_info.username.startswith("system:serviceaccount:clients:"), identity)
     core = client.CoreV1Api(api)
-    until("the account of the namespace", lambda: core.list_namespaced_service_account(NAMESPACE).items)
+    wait_until("the namespace has a ServiceAccount", lambda: core.list_namespaced_service_account(NAMESPACE).items)
     token = client.AuthenticationV1TokenRequest(spec=client.V1TokenRequestSpec(audiences=["vault"]))
     token = core.create_namespaced_service_account_token("default", NAMESPACE, token)
     check(token.status.token.count(".") == 2)
@@ -227,16 +227,16 @@ POD = {
 }
 
 
-def pods(api, core):
+def check_pod_streams(api, core):
     utils.create_from_dict(api, POD)
-    until("the pod runs", lambda: core.read_namespaced_pod("box", NAMESPACE).status.phase == "Running")
+    wait_until("the pod is running", lambda: core.read_namespaced_pod("box", NAMESPACE).status.phase == "Running")
     command = ["sh", "-c", "read line; echo heard $line; echo lost >&2; exit 3"]
     process = stream(
         core.connect_get_namespaced_pod_exec, "box", NAMESPACE, command=command,
         stdin=True, stdout=True, stderr=True, tty=False, _preload_content=False,
     )
     process.write_stdin("me\n")
-    process.run_forever(timeout=PATIENCE)
+    process.run_forever(timeout=TIMEOUT_SECONDS)
     check(process.read_stdout() == "heard me\n" and process.read_stderr() == "lost\n", process)
     check(process.returncode == 3, process.returncode)
     plain = stream(
@@ -244,20 +244,20 @@ def pods(api, core):
         stdin=False, stdout=True, stderr=True, tty=False,
     )
     check(plain == "hello\n", plain)
-    forwarded(core)
+    check_port_forward(core)
     check(core.read_namespaced_pod_log("box", NAMESPACE, tail_lines=1) == "ready\n")
-    following = watch.Watch()
-    for line in following.stream(core.read_namespaced_pod_log, "box", NAMESPACE):
+    log_watcher = watch.Watch()
+    for line in log_watcher.stream(core.read_namespaced_pod_log, "box", NAMESPACE):
         check(line == "ready", line)
-        following.stop()
+        log_watcher.stop()
         break
 
 
-def forwarded(core):
+def check_port_forward(core):
     forward = portforward(core.connect_get_namespaced_pod_portforward, "box", NAMESPACE, ports="8080")
     socket = forward.socket(8080)
     socket.setblocking(True)
-    socket.settimeout(PATIENCE)
+    socket.settimeout(TIMEOUT_SECONDS)
     socket.sendall(b"GET /passwd HTTP/1.0\r\n\r\n")
     page = b""
     while part := socket.recv(65536):
@@ -265,7 +265,7 @@ def forwarded(core):
     check(b"root:" in page and forward.error(8080) is None, page)
 
 
-def workloads(api, core):
+def check_deployment(api, core):
     apps = client.AppsV1Api(api)
     labels = {"app": "still"}
     template = {"metadata": {"labels": labels}, "spec": POD["spec"]}
@@ -273,32 +273,32 @@ def workloads(api, core):
     apps.create_namespaced_deployment(NAMESPACE, {"metadata": {"name": "still"}, "spec": spec})
     scale = apps.patch_namespaced_deployment_scale("still", NAMESPACE, {"spec": {"replicas": 1}})
     check(scale.spec.replicas == 1, scale)
-    # The status is absent until the controller has looked.
+    # The status is absent until the controller has reconciled the Deployment.
     status = lambda: apps.read_namespaced_deployment_status("still", NAMESPACE).status
-    until("it runs", lambda: getattr(status(), "ready_replicas", None) == 1)
+    wait_until("the Deployment has a ready replica", lambda: getattr(status(), "ready_replicas", None) == 1)
     events = core.list_namespaced_event(NAMESPACE, field_selector="involvedObject.name=still")
     check(any(event.reason == "ScalingReplicaSet" for event in events.items), events)
     foreground = client.V1DeleteOptions(propagation_policy="Foreground")
     apps.delete_namespaced_deployment("still", NAMESPACE, body=foreground)
 
-    def gone():
+    def pods_are_deleted():
         return not core.list_namespaced_pod(NAMESPACE, label_selector="app=still").items
 
-    until("its pods are gone", gone)
+    wait_until("the Deployment's pods are deleted", pods_are_deleted)
 
 
 def main():
     config.load_kube_config()
     api, core = client.ApiClient(), client.CoreV1Api()
     check(client.VersionApi().get_code().minor == "35")
-    typed_objects(core)
-    pages(core)
-    watches(core)
-    dynamic_objects(api)
-    custom_objects(api)
-    access(api)
-    pods(api, core)
-    workloads(api, core)
+    check_typed_client(core)
+    check_pagination(core)
+    check_watches(core)
+    check_dynamic_client(api)
+    check_custom_resources(api)
+    check_auth(api)
+    check_pod_streams(api, core)
+    check_deployment(api, core)
 
 
 main()

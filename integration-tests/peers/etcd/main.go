@@ -1,4 +1,5 @@
-// etcd of the release that this kube-apiserver is tested with: Debian's is too old for it to list from its cache.
+// The etcd release that this kube-apiserver is tested with. With Debian's older etcd, kube-apiserver cannot serve lists
+// from its cache.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// kube-apiserver of the release whose API is served: what ours is compared with.
+// kube-apiserver of the Kubernetes release whose API Xebec serves, as a baseline for comparisons.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// kube-proxy of the same release: what our rules for Services are compared with.
+// kube-proxy of the Kubernetes release whose API Xebec serves, as a baseline for Xebec's Service rules.
 package main
 
 import (

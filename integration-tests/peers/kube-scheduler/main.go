@@ -1,4 +1,4 @@
-// kube-scheduler of the same release: what ours is compared with.
+// kube-scheduler of the Kubernetes release whose API Xebec serves, as a baseline for Xebec's scheduler.
 package main
 
 import (

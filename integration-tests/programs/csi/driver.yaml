@@ -1,4 +1,4 @@
-# The driver and its sidecars in one pod, which is how drivers of a single node are published. KUBELET and THE-NODE are filled in.
+# The driver and its sidecars in one pod, as single-node CSI drivers are deployed. The test substitutes KUBELET and THE-NODE.
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver
 metadata: {name: directories.example.com}
@@ -31,7 +31,7 @@ spec:
     spec:
       nodeSelector: {kubernetes.io/hostname: THE-NODE}
       serviceAccountName: directories
-      # The driver's socket belongs to root.
+      # The driver's socket is owned by root.
       securityContext: {runAsUser: 0}
       containers:
       - name: driver

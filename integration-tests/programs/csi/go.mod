@@ -131,7 +131,7 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// Kubernetes' own module does not say which versions of its parts belong to it.
+// k8s.io/kubernetes does not pin the versions of its staging modules.
 replace (
 	k8s.io/api => k8s.io/api v0.36.1
 	k8s.io/apiextensions-apiserver => k8s.io/apiextensions-apiserver v0.36.1

@@ -30,7 +30,7 @@ kind: ClusterRole
 metadata: {name: databases}
 rules:
 - {apiGroups: [databases.example.com], resources: [databases, databases/status], verbs: [get, list, watch, update]}
-# Whoever owns an object that must go first has to be able to say so.
+# Needed to set blockOwnerDeletion in owner references.
 - {apiGroups: [databases.example.com], resources: [databases/finalizers], verbs: [update]}
 - {apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch, create]}
 - {apiGroups: [''], resources: [services], verbs: [create]}

@@ -1,4 +1,4 @@
-# A kind of sources, as far as who applies them needs it: its own controller, which follows repositories, is not there.
+# A minimal source CRD, with only the fields that kustomize-controller needs. source-controller, which polls repositories, is not installed.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: PLURAL.source.toolkit.fluxcd.io}

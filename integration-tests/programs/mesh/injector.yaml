@@ -27,7 +27,7 @@ spec:
   selector: {app: injector}
   ports: [{name: https, port: 443, targetPort: https}]
 ---
-# Namespaces opt in, pods opt out, and no pod that belongs to the mesh comes without its proxy.
+# Namespaces opt in and pods opt out. A pod in the mesh is never admitted without its proxy.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata: {name: injector}

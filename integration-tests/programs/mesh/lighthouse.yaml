@@ -25,7 +25,7 @@ spec:
   selector: {app: lighthouse}
   ports: [{name: http, port: 80, targetPort: http}]
 ---
-# It is in the namespace, but not in the mesh.
+# This pod is in the same namespace, but opts out of the mesh.
 apiVersion: v1
 kind: Pod
 metadata: {name: ship, namespace: coast, labels: {mesh.example.com/inject: disabled}}

@@ -15,8 +15,8 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: prometheus-operator}}
   endpoints: [{port: http}]
 ---
-# The operator makes a Service of all nodes. Nobody has signed their certificates. These are the pages that kube-prometheus reads of each;
-# their targets are told apart by a label.
+# The operator creates a Service for all nodes, whose certificates are self-signed. These are the paths that kube-prometheus scrapes on each;
+# a label distinguishes their targets.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata: {name: nodes, namespace: kube-system}

@@ -1,4 +1,5 @@
-# A provider, and a pod that reads its secret: as a file, and as a variable by the Secret that follows. KUBELET and THE-NODE are filled in.
+# A provider, and a pod that reads its secret from a file and, through the synced Secret, from an environment variable.
+# The test substitutes KUBELET and THE-NODE.
 apiVersion: v1
 kind: Namespace
 metadata: {name: cellar}
@@ -14,7 +15,7 @@ spec:
     image: localhost/provider:1
     imagePullPolicy: IfNotPresent
     args: [/providers/cellar.sock]
-    # The directory belongs to root.
+    # The directory is owned by root.
     securityContext: {runAsUser: 0}
     volumeMounts: [{name: providers, mountPath: /providers}]
   volumes: [{name: providers, hostPath: {path: KUBELET/secrets-store, type: DirectoryOrCreate}}]

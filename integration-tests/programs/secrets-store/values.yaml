@@ -1,11 +1,11 @@
-# Where this differs from the chart's own values. KUBELET and THE-NODE are filled in: nodes of one machine cannot share /var/lib/kubelet.
+# Overrides of the chart's values. The test substitutes KUBELET and THE-NODE: nodes on one machine cannot share /var/lib/kubelet.
 linux:
   kubeletRootDir: KUBELET
   nodeSelector: {kubernetes.io/hostname: THE-NODE}
-  # Where the driver finds its providers.
+  # The directory of the providers' sockets.
   providersDir: KUBELET/secrets-store
   additionalProvidersDirs: [KUBELET/secrets-store]
-  # Its jobs renew the definitions, which helm installs by itself. Their image has more in it than a program.
+  # Disable the jobs that upgrade the CRDs: Helm installs those itself, and the jobs' image needs more than one binary.
   crds: {enabled: false}
-# What providers tell may become Secrets of the cluster.
+# Allow syncing mounted secrets to Kubernetes Secrets.
 syncSecret: {enabled: true}

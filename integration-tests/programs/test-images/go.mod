@@ -1,4 +1,4 @@
-// Programs that run in pods of Kubernetes' tests beyond conformance. The clients' module lacks what some are made of.
+// Binaries for the pods of the Kubernetes e2e tests outside the conformance suite. The clients' module lacks some of their dependencies.
 module xebec.example/test-images
 
 go 1.25.0

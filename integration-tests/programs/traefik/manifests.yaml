@@ -11,7 +11,7 @@ spec:
     metadata: {labels: {app: traefik}}
     spec:
       serviceAccountName: traefik-ingress-controller
-      # It takes variables such as TRAEFIK_PORT for its configuration.
+      # Traefik would read Service variables such as TRAEFIK_PORT as its configuration.
       enableServiceLinks: false
       containers:
       - name: traefik

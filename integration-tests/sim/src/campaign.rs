@@ -1,4 +1,4 @@
-//! Seed after seed, as many as there is time for.
+//! Runs consecutive seeds until a time limit.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -6,30 +6,30 @@ use std::time::{Duration, Instant};
 
 use crate::simulation::{Report, Scenario};
 
-/// Enough to look at.
-const MOST_FAILED: usize = 16;
+/// Enough failures to investigate.
+const MAX_FAILURES: usize = 16;
 
-/// Which seeds, and for how long.
+/// The seeds to run and the time limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Campaign {
-    /// The first seed; the next ones follow.
+    /// The first seed. The others follow consecutively.
     pub first: u64,
-    /// No seed is begun after so long.
+    /// No new seed is started after this time.
     pub lasts: Duration,
 }
 
 impl Campaign {
-    /// Runs seeds on all processors; `heard` gets each report when it is there. Gives all that are not good, and begins no more
-    /// when there are many: a simulation in which something panics keeps its memory.
-    pub fn run(self, heard: impl Fn(&Report) + Sync) -> Vec<Report> {
+    /// Runs seeds on all CPUs and passes each report to `on_report`. Returns the reports of failed seeds. Stops early
+    /// after many failures, because a simulation that panics leaks its memory.
+    pub fn run(self, on_report: impl Fn(&Report) + Sync) -> Vec<Report> {
         let (next, end) = (AtomicU64::new(self.first), Instant::now() + self.lasts);
         let all_failed = Mutex::new(Vec::new());
         let failed = || all_failed.lock().unwrap_or_else(PoisonError::into_inner);
         let work = || {
-            while Instant::now() < end && failed().len() < MOST_FAILED {
-                let report = Scenario::of(next.fetch_add(1, Ordering::Relaxed)).run();
-                heard(&report);
-                failed().extend(Some(report).filter(|report| !report.is_good()));
+            while Instant::now() < end && failed().len() < MAX_FAILURES {
+                let report = Scenario::with_seed(next.fetch_add(1, Ordering::Relaxed)).run();
+                on_report(&report);
+                failed().extend(Some(report).filter(|report| !report.passed()));
             }
         };
         let processors = std::thread::available_parallelism().map_or(1, usize::from);

@@ -1,7 +1,7 @@
-//! Connections of a member's process. When it ends, they end in the order in which they were made.
+//! The connections of a member's process. When the process stops, they close in the order in which they were opened.
 //!
-//! tokio drops the tasks of a runtime in an order that depends on their ids, and it counts those for all simulations of this
-//! process together. What peers hear of the end must depend on the seed alone.
+//! tokio drops a runtime's tasks in an order that depends on their ids, which are shared by all simulations in this
+//! process. What peers observe at shutdown must depend on the seed alone.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,38 +12,38 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
-/// All connections of one process. Clones share them.
+/// All connections of one process. Clones share the same set.
 #[derive(Clone, Default)]
 pub(crate) struct Connections(Arc<Mutex<Streams>>);
 
 #[derive(Default)]
 struct Streams {
     open: BTreeMap<u64, TcpStream>,
-    /// How many there have been.
-    made: u64,
-    /// Whether the first one that is dropped ends all.
-    end_together: bool,
+    /// Number of connections opened so far.
+    opened: u64,
+    /// Whether dropping one connection closes all of them.
+    close_together: bool,
 }
 
-/// One of them; dropped, it ends.
+/// A connection that closes when dropped.
 pub(crate) struct Connection {
     number: u64,
     all: Connections,
 }
 
 impl Connections {
-    /// Takes a new one in.
     pub(crate) fn add(&self, stream: TcpStream) -> Connection {
         let mut streams = self.streams();
-        streams.made += 1;
-        let number = streams.made;
+        streams.opened += 1;
+        let number = streams.opened;
         streams.open.insert(number, stream);
         Connection { number, all: self.clone() }
     }
 
-    /// To be called before the process is ended: turmoil sends what the end of a connection sends only while it ends a host.
-    pub(crate) fn end_together(&self) {
-        self.streams().end_together = true;
+    /// Must be called before the process is stopped: turmoil sends the packets of a closing connection only while it is
+    /// stopping a host.
+    pub(crate) fn close_together(&self) {
+        self.streams().close_together = true;
     }
 
     fn streams(&self) -> MutexGuard<'_, Streams> {
@@ -63,13 +63,13 @@ impl Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         let mut streams = self.all.streams();
-        let ended: Vec<TcpStream> = if streams.end_together {
+        let closed: Vec<TcpStream> = if streams.close_together {
             std::mem::take(&mut streams.open).into_values().collect()
         } else {
             streams.open.remove(&self.number).into_iter().collect()
         };
         drop(streams);
-        drop(ended);
+        drop(closed);
     }
 }
 

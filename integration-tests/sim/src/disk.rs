@@ -1,4 +1,4 @@
-//! A member's disk: takes its time, loses what was not synced when the power goes, and may fail.
+//! A member's simulated disk: it has latency, loses unsynced data in a power cut, and can fail.
 
 use std::io;
 use std::panic::resume_unwind;
@@ -6,23 +6,23 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use xebec_store::environment::{DiskFailed, Workers};
 use xebec_store::testing::MemoryDisk;
-use xebec_store::world::{DiskFailed, Workers};
-use xebec_store::{Disk, DiskFile, Lock};
+use xebec_store::{DirLock, Disk, DiskFile};
 
-use crate::chance::Chance;
+use crate::rng::SeededRng;
 
-/// Clones are the same disk.
+/// Clones refer to the same disk.
 #[derive(Clone)]
-pub(crate) struct SimDisk(Arc<Mutex<Platter>>);
+pub(crate) struct SimDisk(Arc<Mutex<DiskState>>);
 
-struct Platter {
+struct DiskState {
     contents: MemoryDisk,
-    chance: Chance,
+    rng: SeededRng,
     slow: bool,
     health: Health,
-    /// It says that it has synced and has not: a mutant.
-    lies: bool,
+    /// Reports successful syncs without syncing, for the `SkippedSync` mutant.
+    skips_sync: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ enum Health {
     Good,
     /// The next sync fails.
     Failing,
-    /// One did, and the member was told.
+    /// A sync has failed and the member has seen the error.
     Failed,
 }
 
@@ -40,53 +40,51 @@ struct SimFile {
 }
 
 impl SimDisk {
-    /// An empty one.
-    pub(crate) fn new(chance: Chance, lies: bool) -> SimDisk {
+    pub(crate) fn new(rng: SeededRng, skips_sync: bool) -> SimDisk {
         let contents = MemoryDisk::default();
-        SimDisk(Arc::new(Mutex::new(Platter { contents, chance, slow: false, health: Health::Good, lies })))
+        SimDisk(Arc::new(Mutex::new(DiskState { contents, rng, slow: false, health: Health::Good, skips_sync })))
     }
 
-    /// Takes the power away: of what was not synced, each sector is kept or lost by chance. Good and quick again after it.
+    /// Simulates a power cut: each unsynced sector is randomly kept or lost. The disk is healthy and fast afterwards.
     pub(crate) fn power_cut(&self) {
-        let mut platter = self.platter();
-        let mut chance = platter.chance.fork();
-        let keep = chance.within(0..100);
-        platter.contents = platter.contents.after_power_cut(|| chance.percent(keep));
-        platter.slow = false;
-        platter.health = Health::Good;
+        let mut state = self.state();
+        let mut rng = state.rng.fork();
+        let keep = rng.within(0..100);
+        state.contents = state.contents.after_power_cut(|| rng.percent(keep));
+        state.slow = false;
+        state.health = Health::Good;
     }
 
-    /// Makes syncs slow, or quick again.
+    /// Makes syncs slow or fast.
     pub(crate) fn set_slow(&self, slow: bool) {
-        self.platter().slow = slow;
+        self.state().slow = slow;
     }
 
-    /// Lets the next sync fail.
     pub(crate) fn fail_next_sync(&self) {
-        self.platter().health = Health::Failing;
+        self.state().health = Health::Failing;
     }
 
-    /// Whether a sync has failed, and the member must not run on.
+    /// Whether a sync has failed, so that the member must stop.
     pub(crate) fn has_failed(&self) -> bool {
-        self.platter().health == Health::Failed
+        self.state().health == Health::Failed
     }
 
     /// Whether syncs fail.
     pub(crate) fn is_failing(&self) -> bool {
-        self.platter().health != Health::Good
+        self.state().health != Health::Good
     }
 
-    /// The member was told that a sync has failed.
-    pub(crate) fn stop(&self) {
-        self.platter().health = Health::Failed;
+    /// Records that the member has seen a failed sync.
+    pub(crate) fn mark_failed(&self) {
+        self.state().health = Health::Failed;
     }
 
-    fn platter(&self) -> MutexGuard<'_, Platter> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn contents(&self) -> MemoryDisk {
-        self.platter().contents.clone()
+        self.state().contents.clone()
     }
 
     fn file(&self, inner: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
@@ -123,7 +121,7 @@ impl Disk for SimDisk {
         self.contents().sync_dir(dir)
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Lock> {
+    fn lock(&self, path: &Path) -> io::Result<DirLock> {
         self.contents().lock(path)
     }
 
@@ -136,12 +134,12 @@ impl Disk for SimDisk {
     }
 
     fn sync_takes(&self) -> Duration {
-        let mut platter = self.platter();
-        if platter.slow { platter.chance.millis(40..250) } else { platter.chance.millis(0..4) }
+        let mut state = self.state();
+        if state.slow { state.rng.millis(40..250) } else { state.rng.millis(0..4) }
     }
 
     fn give_up(&self) -> ! {
-        self.stop();
+        self.mark_failed();
         resume_unwind(Box::new(DiskFailed))
     }
 }
@@ -160,12 +158,12 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let (health, lies) = {
-            let platter = self.disk.platter();
-            (platter.health, platter.lies)
+        let (health, skips_sync) = {
+            let state = self.disk.state();
+            (state.health, state.skips_sync)
         };
         match health {
-            Health::Good if lies => Ok(()),
+            Health::Good if skips_sync => Ok(()),
             Health::Good => self.inner.sync(),
             Health::Failing | Health::Failed => Err(io::Error::other("the disk has failed")),
         }

@@ -1,66 +1,63 @@
-//! What goes wrong, and when: drawn from the seed before the simulation begins. Whom it hits is drawn when it happens.
+//! The fault schedule, drawn from the seed before the simulation starts. The affected member is drawn when a fault is
+//! injected.
 
 use std::time::Duration;
 
-use crate::chance::Chance;
+use crate::rng::SeededRng;
 
-/// Something that goes wrong.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A process is killed: its connections are reset, its disk keeps what it has.
+    /// A process is killed: its connections are reset and its disk keeps its contents.
     Kill,
-    /// The leader's is.
+    /// The leader's process is killed.
     KillLeader,
-    /// A machine loses its power: nobody is told, and unsynced data is lost.
+    /// A machine loses power: peers are not notified, and unsynced data is lost.
     PowerCut,
-    /// All do, at once.
+    /// All machines lose power at once.
     PowerCutOfAll,
-    /// A member stops in good order and comes back.
+    /// A member shuts down gracefully and restarts.
     Shutdown,
-    /// Two parts cannot reach each other.
+    /// Two groups of members cannot reach each other.
     Partition,
-    /// The leader reaches nobody.
+    /// The leader cannot reach any member.
     IsolateLeader,
-    /// One part does not hear the other, which hears it.
+    /// Messages between two groups pass in one direction only.
     OneWay,
-    /// The leader is heard and does not hear.
+    /// The leader can send but not receive.
     DeafLeader,
-    /// Two halves meet in one member only.
+    /// Two halves are connected through one member only.
     Bridge,
-    /// Messages take long.
+    /// Messages are delayed.
     Delay,
-    /// Connections break now and then.
+    /// Connections break intermittently.
     Loss,
-    /// A disk is slow.
     SlowDisk,
-    /// A disk fails while it syncs; the member stops, and starts again with what is there.
+    /// A disk fails during a sync; the member stops and restarts with what is on the disk.
     FailingDisk,
     /// The wall clock of a member jumps.
     ClockJump,
-    /// Somebody else is to lead.
+    /// Leadership is transferred to another member.
     TransferLeader,
-    /// Another member joins.
     AddMember,
-    /// One is put out.
     RemoveMember,
-    /// One is put out and another joins, at once.
+    /// One member is removed and another added at the same time.
     ReplaceMember,
-    /// Most of history is forgotten.
+    /// Most of the history is compacted.
     Compact,
 }
 
-/// A fault at its time.
+/// A scheduled fault.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Planned {
-    /// Since the beginning.
+pub(crate) struct ScheduledFault {
+    /// Time since the start of the simulation.
     pub(crate) at: Duration,
-    /// How long it lasts, if it does.
-    pub(crate) lasts: Duration,
-    /// What.
+    /// The duration, for faults that have one.
+    pub(crate) duration: Duration,
     pub(crate) fault: Fault,
 }
 
-/// How often each comes up.
+/// Relative frequency of each fault.
 const WEIGHTS: [(Fault, u64); 20] = [
     (Fault::Kill, 8),
     (Fault::KillLeader, 6),
@@ -84,27 +81,27 @@ const WEIGHTS: [(Fault, u64); 20] = [
     (Fault::Compact, 8),
 ];
 
-/// Faults from one time to another, in order.
-pub(crate) fn plan(chance: &mut Chance, from: Duration, to: Duration) -> Vec<Planned> {
+/// Schedules faults between `from` and `to`, in order.
+pub(crate) fn plan(rng: &mut SeededRng, from: Duration, to: Duration) -> Vec<ScheduledFault> {
     let mut planned = Vec::new();
-    let mut at = from + chance.millis(0..400);
+    let mut at = from + rng.millis(0..400);
     while at < to {
-        let lasts = chance.millis(150..2_200);
-        planned.push(Planned { at, lasts, fault: draw(chance) });
-        // Now and then the cluster gets its breath back.
-        at += if chance.percent(20) { chance.millis(1_000..2_500) } else { chance.millis(30..700) };
+        let duration = rng.millis(150..2_200);
+        planned.push(ScheduledFault { at, duration, fault: draw(rng) });
+        // Occasionally leave the cluster time to recover.
+        at += if rng.percent(20) { rng.millis(1_000..2_500) } else { rng.millis(30..700) };
     }
     planned
 }
 
-fn draw(chance: &mut Chance) -> Fault {
+fn draw(rng: &mut SeededRng) -> Fault {
     let total: u64 = WEIGHTS.iter().map(|(_, weight)| weight).sum();
-    let mut left = chance.within(0..total);
+    let mut remaining = rng.within(0..total);
     for (fault, weight) in WEIGHTS {
-        if left < weight {
+        if remaining < weight {
             return fault;
         }
-        left -= weight;
+        remaining -= weight;
     }
     Fault::Compact
 }

@@ -1,83 +1,84 @@
-//! Time and chance of a simulated thread.
+//! Deterministic time and randomness for simulation threads.
 //!
-//! Libraries ask the C library what time it is and for random bytes: for the keys of hash maps, for election time-outs. This
-//! binary defines those functions itself. On a simulated thread they answer from the simulation's clock and from its seed; on
-//! all others they ask the kernel. A simulation gets a thread of its own, because what libraries keep for each thread (keys,
-//! generators) must begin anew with each seed; so a seed gives the same history whatever ran before it or runs beside it.
-#![allow(unsafe_code, reason = "functions of the C library cannot be put in the place of others otherwise")]
+//! Libraries get the time and random bytes from the C library, for example for hash map keys and election timeouts.
+//! This binary overrides those functions: on a simulation thread they use the simulation's clock and seed, and on all
+//! other threads they call the kernel. Each simulation has its own thread, because the thread-local state of libraries
+//! (keys, generators) must be fresh for each seed. A seed thus produces the same history regardless of what ran before
+//! it or runs concurrently.
+#![allow(unsafe_code, reason = "overriding C library functions requires unsafe code")]
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_long, c_uint, c_void};
 use std::sync::{Once, mpsc};
 use std::time::{Duration, Instant};
 
-use crate::chance::Chance;
+use crate::rng::SeededRng;
 
-/// A simulated thread's clock begins here, so that there is time before it.
-const BEGINNING: Duration = Duration::from_secs(1_000_000);
+/// The simulated clock starts here, so that earlier instants can be represented.
+const CLOCK_START: Duration = Duration::from_secs(1_000_000);
 
-/// Tells somebody what panicked.
-type LastWords = Box<dyn Fn(String)>;
+/// Receives the message of a panic.
+type PanicReporter = Box<dyn Fn(String)>;
 
 thread_local! {
-    static LAST_WORDS: Cell<Option<LastWords>> = const { Cell::new(None) };
-    static ENTROPY: Cell<Option<Chance>> = const { Cell::new(None) };
+    static PANIC_REPORTER: Cell<Option<PanicReporter>> = const { Cell::new(None) };
+    static ENTROPY: Cell<Option<SeededRng>> = const { Cell::new(None) };
     static START: Cell<Option<Instant>> = const { Cell::new(None) };
-    static ASKING: Cell<bool> = const { Cell::new(false) };
-    static DEAD: Cell<bool> = const { Cell::new(false) };
+    static READING_CLOCK: Cell<bool> = const { Cell::new(false) };
+    static PANICKED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs a simulation on a thread of its own. An error is what panicked there, a member usually. Then the thread stands still for ever,
-/// with the world as it was: one that unwinds in the middle of a step panics again on the way, and that ends the process.
-/// It does so where unwinding would begin, not in the panic hook: whoever wants to change the hook waits for those that run it,
-/// and at its end the test harness does.
+/// Runs a simulation on its own thread. The error is the message of a panic on that thread, usually in a member. The
+/// thread is then parked forever with its state intact, because unwinding in the middle of a step would panic again and
+/// abort the process. It is parked where unwinding would start, not in the panic hook: replacing the hook blocks until
+/// running hooks return, and the test harness replaces it on exit.
 pub(crate) fn simulated<T: Send + 'static>(seed: u64, run: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
     static HOOKED: Once = Once::new();
-    HOOKED.call_once(tell_last_words);
-    let (ended, end) = mpsc::channel();
-    let begin = move || {
-        let died = ended.clone();
-        // Whoever asked for the simulation waits for its end.
-        LAST_WORDS.set(Some(Box::new(move |words| drop(died.send(Err(words))))));
-        ENTROPY.set(Some(Chance::new(seed)));
+    HOOKED.call_once(install_panic_hook);
+    let (sender, receiver) = mpsc::channel();
+    let thread_main = move || {
+        let panic_sender = sender.clone();
+        // The caller is blocked on the receiver until the simulation ends.
+        PANIC_REPORTER.set(Some(Box::new(move |message| drop(panic_sender.send(Err(message))))));
+        ENTROPY.set(Some(SeededRng::new(seed)));
         START.set(Some(Instant::now()));
-        drop(ended.send(Ok(run())));
+        drop(sender.send(Ok(run())));
     };
-    // What panics there says which seed it was.
+    // The thread name puts the seed into panic messages.
     let thread = std::thread::Builder::new().name(format!("seed {seed}"));
-    let thread = thread.spawn(begin).expect("a thread can be started");
-    let outcome = end.recv().unwrap_or_else(|gone| Err(gone.to_string()));
+    let thread = thread.spawn(thread_main).expect("failed to spawn the simulation thread");
+    let outcome = receiver.recv().unwrap_or_else(|error| Err(error.to_string()));
     if outcome.is_ok() {
-        thread.join().expect("a simulation that has ended ends its thread");
+        thread.join().expect("the thread of a finished simulation exits");
     }
     outcome
 }
 
-fn tell_last_words() {
-    let said = std::panic::take_hook();
+fn install_panic_hook() {
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        said(panic);
-        let Some(tell) = LAST_WORDS.take() else { return };
-        tell(panic.to_string());
-        DEAD.set(true);
+        previous_hook(panic);
+        let Some(report) = PANIC_REPORTER.take() else { return };
+        report(panic.to_string());
+        PANICKED.set(true);
     }));
 }
 
-/// Where a panic begins to unwind, after its hook.
+/// The entry point of unwinding, called after the panic hook.
 ///
 /// # Safety
-/// As of the unwinder's function.
+/// Same as for the unwinder's function.
 #[unsafe(no_mangle)]
 unsafe extern "C-unwind" fn _Unwind_RaiseException(exception: *mut c_void) -> c_int {
-    while DEAD.get() {
+    while PANICKED.get() {
         std::thread::park();
     }
-    // SAFETY: the name is a C string, and the unwinder comes after this binary in the order of the linker.
+    // SAFETY: the name is a C string, and the unwinder follows this binary in the link order.
     let unwinder = unsafe { libc::dlsym(libc::RTLD_NEXT, c"_Unwind_RaiseException".as_ptr()) };
     assert!(!unwinder.is_null(), "Rust's own panics need the unwinder");
     // SAFETY: this is its signature.
     let unwind: unsafe extern "C-unwind" fn(*mut c_void) -> c_int = unsafe { std::mem::transmute(unwinder) };
-    // SAFETY: handed on as it came.
+    // SAFETY: the arguments are passed through unchanged.
     unsafe { unwind(exception) }
 }
 
@@ -85,41 +86,41 @@ fn is_simulated() -> bool {
     ENTROPY.get().is_some()
 }
 
-/// The time on the simulated clock, which is that of the runtime at work.
+/// Returns the simulated time, which is the clock of the current tokio runtime.
 fn simulated_time() -> Duration {
-    let start = START.get().filter(|_| !ASKING.replace(true));
-    let Some(start) = start else { return BEGINNING };
+    let start = START.get().filter(|_| !READING_CLOCK.replace(true));
+    let Some(start) = start else { return CLOCK_START };
     let running = tokio::runtime::Handle::try_current().is_ok();
-    let passed = if running { tokio::time::Instant::now().into_std().duration_since(start) } else { Duration::ZERO };
-    ASKING.set(false);
-    BEGINNING + passed
+    let elapsed = if running { tokio::time::Instant::now().into_std().duration_since(start) } else { Duration::ZERO };
+    READING_CLOCK.set(false);
+    CLOCK_START + elapsed
 }
 
-/// Fills from the simulation's seed; false: this thread is not simulated.
+/// Fills the buffer from the simulation's seed. Returns `false` if this is not a simulation thread.
 fn fill(buffer: *mut c_void, length: usize) -> bool {
-    let Some(mut chance) = ENTROPY.get() else { return false };
-    // SAFETY: the caller gives a buffer of this length, as getrandom(2) demands.
+    let Some(mut rng) = ENTROPY.get() else { return false };
+    // SAFETY: the caller provides a buffer of this length, as getrandom(2) requires.
     let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length) };
     for chunk in bytes.chunks_mut(8) {
-        chunk.copy_from_slice(&chance.next().to_le_bytes()[..chunk.len()]);
+        chunk.copy_from_slice(&rng.next().to_le_bytes()[..chunk.len()]);
     }
-    ENTROPY.set(Some(chance));
+    ENTROPY.set(Some(rng));
     true
 }
 
 /// clock_gettime(3).
 ///
 /// # Safety
-/// As of the C library's function.
+/// Same as for the C library's function.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, out: *mut libc::timespec) -> c_int {
     if !is_simulated() {
-        // SAFETY: handed on as it came.
+        // SAFETY: the arguments are passed through unchanged.
         return unsafe { syscall(libc::SYS_clock_gettime, clock as c_long, out as c_long, 0, 0, 0, 0) as c_int };
     }
     let now = simulated_time();
     let now = libc::timespec { tv_sec: now.as_secs() as libc::time_t, tv_nsec: c_long::from(now.subsec_nanos()) };
-    // SAFETY: the caller gives room for the answer.
+    // SAFETY: the caller provides a valid pointer for the result.
     unsafe { out.write(now) };
     0
 }
@@ -127,18 +128,18 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, out: *mut libc::times
 /// getrandom(2).
 ///
 /// # Safety
-/// As of the C library's function.
+/// Same as for the C library's function.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
-    // SAFETY: handed on as it came.
+    // SAFETY: the arguments are passed through unchanged.
     unsafe { syscall(libc::SYS_getrandom, buffer as c_long, length as c_long, c_long::from(flags), 0, 0, 0) as isize }
 }
 
-/// syscall(2): some libraries ask for random bytes this way. All other calls go to the kernel.
+/// syscall(2), which some libraries use to get random bytes. All other calls go to the kernel.
 ///
 /// # Safety
-/// As of the C library's function. It takes a varying number of arguments; those that a caller does not give are read as
-/// whatever stands there, which the kernel ignores as well.
+/// Same as for the C library's function. That function is variadic; arguments that a caller omits are read as arbitrary
+/// values, which the kernel ignores.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
     number: c_long,
@@ -152,10 +153,10 @@ unsafe extern "C" fn syscall(
     if number == libc::SYS_getrandom && fill(a as *mut c_void, b as usize) {
         return b;
     }
-    // SAFETY: handed on as it came.
-    let answer = unsafe { kernel(number, [a, b, c, d, e, f]) };
+    // SAFETY: the arguments are passed through unchanged.
+    let answer = unsafe { raw_syscall(number, [a, b, c, d, e, f]) };
     if (-4095..0).contains(&answer) {
-        // SAFETY: each thread has its error number.
+        // SAFETY: errno is thread-local.
         unsafe { *libc::__errno_location() = -answer as c_int };
         return -1;
     }
@@ -163,9 +164,9 @@ unsafe extern "C" fn syscall(
 }
 
 #[cfg(target_arch = "x86_64")]
-unsafe fn kernel(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
+unsafe fn raw_syscall(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
     let answer;
-    // SAFETY: the kernel's calling convention on this machine.
+    // SAFETY: this is the kernel's calling convention on this architecture.
     unsafe {
         std::arch::asm!(
             "syscall",
@@ -179,9 +180,9 @@ unsafe fn kernel(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
 }
 
 #[cfg(target_arch = "aarch64")]
-unsafe fn kernel(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
+unsafe fn raw_syscall(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
     let answer;
-    // SAFETY: the kernel's calling convention on this machine.
+    // SAFETY: this is the kernel's calling convention on this architecture.
     unsafe {
         std::arch::asm!(
             "svc 0",

@@ -1,63 +1,78 @@
-//! Clusters of the real store in a simulated world.
+//! Deterministic simulation of store clusters.
 //!
-//! The store that ships, with openraft and tonic as they are, runs on hosts whose clock, network, disks and chance belong to the
-//! simulation (turmoil, and the store's `World`). One thread does everything, so that **one seed gives one history**: a seed that
-//! fails fails again, every time.
+//! The production store, with unmodified openraft and tonic, runs on hosts whose clock, network, disks and randomness
+//! are simulated (turmoil, and the store's `World`). Everything runs on one thread, so **one seed gives one history**:
+//! a failing seed fails on every run.
 //!
 //! ```text
-//!  seed ──► faults.rs: what goes wrong, when        cluster.rs: hosts, network, who is hit
+//!  seed ──► faults.rs: the fault schedule           cluster.rs: hosts, network, fault targets
 //!                                                        │
 //!  clients.rs ─► Store ─► openraft ─► WAL ─► disk.rs     │ kills, power cuts, partitions, slow and failing disks,
 //!  watchers.rs ◄───┘        └─► tonic ─► network.rs ◄────┘ membership, clocks, compaction
 //!        │
-//!        └──► record.rs ──► checks/: one invariant a file
+//!        └──► record.rs ──► checks/: one invariant per file
 //! ```
 //!
-//! A simulation (`simulation.rs`) forms a cluster, lets faults happen for some seconds while clients and watchers work, mends
-//! everything, waits until all members have the same, and then checks what was recorded:
+//! A simulation (`simulation.rs`) forms a cluster, injects faults for a few seconds while clients and watchers run,
+//! heals all faults, waits for the members to converge, and then checks the recorded history:
 //!
-//! - `linearizable`: each key behaves as if requests had been done one at a time; `acknowledged`: what a client was told was done
-//!   is in the history, and `refused`: what was refused is not; `once`: nothing was applied twice; `reads`: every read shows a
-//!   state that was; `revisions`: they never go back.
-//! - `agreement`: all members apply the same, without gaps; `hashes`: and have the same state after the same entry.
-//! - `watch *`: watchers are given every revision, whole, in order, once, and go on at another member where they were.
-//! - `leases`: keys of a lease go together, and do go. At the end there is one configuration, and everybody runs.
+//! - `linearizable`: each key behaves as if requests ran one at a time; `acknowledged`: acknowledged writes are in the
+//!   history; `refused`: rejected writes are not; `once`: nothing is applied twice; `reads`: every read returns a state
+//!   that existed; `revisions`: revisions never decrease.
+//! - `agreement`: all members apply the same changes, without gaps; `hashes`: they have the same state after the same
+//!   entry.
+//! - `watch *`: watchers receive every revision atomically, in order and once, and can resume on another member.
+//! - `leases`: the keys of a lease are deleted together, and are deleted eventually. At the end there is one membership
+//!   configuration and all members are running.
 //!
 //! To run it:
 //!
 //! ```sh
-//! cargo test -p xebec-sim --test sim              # 60 s of seeds, the mutants, the rest
-//! cargo xtask sim --seconds 3600 --from 100000    # an hour of seeds, others than CI's
-//! cargo xtask sim --seed 17                       # one again
+//! cargo test -p xebec-sim --test sim              # 60 s of seeds, the mutants and other tests
+//! cargo xtask sim --seconds 3600 --from 100000    # an hour of seeds that CI does not use
+//! cargo xtask sim --seed 17                       # replay one seed
 //! ```
 //!
-//! `mutant.rs` names faults put in on purpose: each must be found within a few seeds, or the checks are worth nothing.
+//! `mutant.rs` lists deliberately injected bugs. Each must be detected within a few seeds, which shows that the checks
+//! work.
 //!
-//! Not simulated: TLS, sled (its files and threads are its own), threads, the kernel's TCP (segments that a cut swallows are not
-//! sent again, so that connections break where real ones would stall). For these there are tests on real processes.
+//! Not simulated: TLS, sled (it has its own files and threads), threads, and the kernel's TCP (segments lost in a
+//! partition are not retransmitted, so connections break where real ones would stall). Tests with real processes cover
+//! these.
 
-mod campaign;
-mod chance;
-mod checks;
-mod clients;
-mod cluster;
+// Modules in layers, lowest first: each uses only earlier groups.
+
 mod connections;
+mod mutant;
+mod phantom_peer;
+mod record;
+mod rng;
+
+mod clients;
 mod disk;
-mod distance;
 mod faults;
 mod hooks;
-mod member;
-mod mutant;
 mod network;
-mod outage;
-mod record;
-mod simulation;
 mod watchers;
-mod yes_man;
+
+mod checks;
+mod member;
+
+mod cluster;
+
+mod simulation;
+
+mod campaign;
+mod latency;
+mod outage;
+
+mod compat;
 
 pub use campaign::Campaign;
-pub use distance::Distance;
+#[doc(hidden)]
+pub use compat::*;
 pub use faults::Fault;
+pub use latency::LatencyScenario;
 pub use mutant::Mutant;
 pub use outage::Outage;
 pub use simulation::{Report, Scenario};

@@ -1,4 +1,4 @@
-//! A member as a host of the simulated world: the real store, with its clients and watchers beside it.
+//! A member as a simulated host: the real store, together with its clients and watchers.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -9,75 +9,70 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
+use xebec_store::environment::{Checkpoint, Clock};
 use xebec_store::kv::{Event, State};
 use xebec_store::testing::{Fault, Faults, MemoryCheckpoint, Operation, When};
-use xebec_store::world::{Checkpoint, Clock};
-use xebec_store::{ApplyObserver, Member, Store, StoreConfig, StoreError, Tuning, World};
+use xebec_store::{ApplyObserver, Environment, Member, Store, StoreConfig, StoreError, Tuning};
 
-use crate::chance::Chance;
 use crate::clients::Client;
 use crate::connections::Connections;
 use crate::disk::SimDisk;
 use crate::mutant::Mutant;
 use crate::network::{PORT, SimListener, SimNetwork};
 use crate::record::{ObserverEvent, Recorder};
-use crate::watchers::{Pool, WatcherSpawner};
+use crate::rng::SeededRng;
+use crate::watchers::{WatcherPool, WatcherSpawner};
 
-/// Clients at each member.
+/// Number of clients per member.
 const CLIENTS: u64 = 3;
-const COMMANDS: usize = 64;
-/// How long a command may take.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
-/// 2026-01-01, in milliseconds since 1970: when all simulations begin.
+const COMMAND_QUEUE: usize = 64;
+pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+/// The start time of all simulations: 2026-01-01, in Unix milliseconds.
 const EPOCH_MS: i64 = 1_767_225_600_000;
 
-/// What the world tells a member to do.
+/// A command from the simulation to a member.
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
-    /// Be the first member of a cluster.
+    /// Initialize a new cluster.
     Initialize,
-    /// Take somebody in.
+    /// Add a member.
     Add(Member),
-    /// Put somebody out.
+    /// Remove a member.
     Remove(u64),
-    /// Let somebody else lead.
+    /// Transfer leadership to this member.
     Transfer(u64),
-    /// Forget most of history.
+    /// Compact most of the history.
     Compact,
-    /// Stop in good order.
+    /// Shut down gracefully.
     Shutdown,
     /// Read every key, as a client.
     ReadAll,
 }
 
-/// What all members of a simulation share.
+/// State shared by all members of a simulation.
 #[derive(Clone)]
-pub(crate) struct Common {
-    /// Where everything is written down.
+pub(crate) struct SharedState {
     pub(crate) recorder: Recorder,
-    /// The watchers.
-    pub(crate) pool: Pool,
-    /// Bounds and times of the stores.
+    pub(crate) pool: WatcherPool,
+    /// Limits and timeouts of the stores.
     pub(crate) tuning: Tuning,
-    /// A fault put in on purpose.
+    /// A deliberately injected bug.
     pub(crate) mutant: Option<Mutant>,
-    /// Clients ask nothing new.
+    /// When set, clients send no new requests.
     pub(crate) quiet: Arc<AtomicBool>,
 }
 
-/// A member's place, which outlives its processes.
-pub(crate) struct Seat {
-    /// The member's id.
+/// A member's host, which outlives the member's processes.
+pub(crate) struct SimHost {
     pub(crate) id: u64,
-    /// Its disk.
     pub(crate) disk: SimDisk,
-    /// How far its wall clock is off.
+    /// Offset of the wall clock.
     pub(crate) skew_ms: Arc<AtomicI64>,
-    common: Common,
+    shared: SharedState,
     checkpoint: MemoryCheckpoint,
     checkpoint_faults: Faults,
-    chance: RefCell<Chance>,
-    life: Cell<u64>,
+    rng: RefCell<SeededRng>,
+    incarnation: Cell<u64>,
     running: RefCell<Option<Running>>,
     connections: RefCell<Connections>,
 }
@@ -87,30 +82,28 @@ struct Running {
     commands: mpsc::Sender<Command>,
 }
 
-impl Seat {
-    /// An empty place.
-    pub(crate) fn new(id: u64, mut chance: Chance, common: Common) -> Seat {
-        let lies = common.mutant == Some(Mutant::SkippedSync);
-        Seat {
+impl SimHost {
+    pub(crate) fn new(id: u64, mut rng: SeededRng, shared: SharedState) -> SimHost {
+        let skips_sync = shared.mutant == Some(Mutant::SkippedSync);
+        SimHost {
             id,
-            disk: SimDisk::new(chance.fork(), lies),
+            disk: SimDisk::new(rng.fork(), skips_sync),
             skew_ms: Arc::default(),
-            common,
+            shared,
             checkpoint: MemoryCheckpoint::default(),
             checkpoint_faults: Faults::default(),
-            chance: RefCell::new(chance),
-            life: Cell::new(0),
+            rng: RefCell::new(rng),
+            incarnation: Cell::new(0),
             running: RefCell::new(None),
             connections: RefCell::default(),
         }
     }
 
-    /// The host's name.
     pub(crate) fn host(&self) -> String {
         host(self.id)
     }
 
-    /// As the others know it.
+    /// Returns its membership entry.
     pub(crate) fn member(&self) -> Member {
         Member {
             id: self.id,
@@ -120,77 +113,81 @@ impl Seat {
         }
     }
 
-    /// Its store, while it runs.
+    /// Returns the store if the member is running.
     pub(crate) fn store(&self) -> Option<Store> {
         self.running.borrow().as_ref().map(|running| running.store.clone())
     }
 
-    /// How often it has been started.
-    pub(crate) fn life(&self) -> u64 {
-        self.life.get()
+    /// Returns how often the member has been started.
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation.get()
     }
 
-    /// Tells it what to do; one that does not run does not hear it.
+    /// Sends a command. It is dropped if the member is not running.
     pub(crate) fn command(&self, command: Command) {
         if let Some(running) = &*self.running.borrow()
             && running.commands.try_send(command).is_err()
         {
-            self.common.recorder.open().problems.push(format!("member {} takes no more commands", self.id));
+            self.shared
+                .recorder
+                .lock()
+                .problems
+                .push(format!("the command queue of member {} is full or closed", self.id));
         }
     }
 
-    /// Takes the power away: of the disk, unsynced sectors are lost by chance; of the checkpoint, the newest, or all.
+    /// Simulates a power cut: unsynced disk sectors are randomly lost, and the checkpoint may lose its newest data or
+    /// all of it.
     pub(crate) fn power_cut(&self) {
         self.disk.power_cut();
-        self.checkpoint.power_cut(self.chance.borrow_mut().within(0..3) as usize);
+        self.checkpoint.power_cut(self.rng.borrow_mut().within(0..3) as usize);
     }
 
-    /// Lets the next sync fail: now and then not that of the disk, but that of the checkpoint.
+    /// Makes the next sync fail: usually that of the disk, sometimes that of the checkpoint.
     pub(crate) fn fail_next_sync(&self) {
-        if self.chance.borrow_mut().percent(25) {
+        if self.rng.borrow_mut().percent(25) {
             self.checkpoint_faults.add(Operation::Sync, "", When::Nth(1), Fault::EIO);
         } else {
             self.disk.fail_next_sync();
         }
     }
 
-    /// Nothing that has not failed yet will.
-    pub(crate) fn mend(&self) {
+    /// Clears pending checkpoint faults and clock skew.
+    pub(crate) fn clear_faults(&self) {
         self.checkpoint_faults.clear();
         self.skew_ms.store(0, Ordering::Relaxed);
     }
 
-    /// It is gone.
-    fn forget_process(&self) {
+    fn clear_process(&self) {
         *self.running.borrow_mut() = None;
     }
 
-    /// Its process, if there is one, is about to be ended.
-    pub(crate) fn end_process(&self) {
-        self.forget_process();
-        self.connections.borrow().end_together();
+    /// Must be called before the process, if any, is stopped.
+    pub(crate) fn prepare_stop(&self) {
+        self.clear_process();
+        self.connections.borrow().close_together();
     }
 
-    /// The host's software.
+    /// The host's main function.
     pub(crate) async fn run(self: Rc<Self>) -> turmoil::Result {
-        self.life.set(self.life.get() + 1);
+        self.incarnation.set(self.incarnation.get() + 1);
         *self.connections.borrow_mut() = Connections::default();
         let store = match Store::open(self.config()).await {
             Ok(store) => store,
             Err(StoreError::Io { .. }) if self.disk.is_failing() => {
-                self.disk.stop();
+                self.disk.mark_failed();
                 return Ok(());
             }
             Err(error) => {
-                let problem = format!("member {} does not start: {error}", self.id);
-                self.common.recorder.open().problems.push(problem);
+                let problem = format!("member {} failed to start: {error}", self.id);
+                self.shared.recorder.lock().problems.push(problem);
                 return Ok(());
             }
         };
-        let (commands, told) = mpsc::channel(COMMANDS);
+        let (commands, receiver) = mpsc::channel(COMMAND_QUEUE);
         *self.running.borrow_mut() = Some(Running { store: store.clone(), commands });
-        self.seat_clients(&store);
-        self.obey(store, told).await;
+        self.spawn_clients(&store);
+        self.execute(store, receiver).await;
         Ok(())
     }
 
@@ -205,21 +202,21 @@ impl Seat {
             name,
             peer_address,
             api_address,
-            world: World {
+            world: Environment {
                 disk: Arc::new(self.disk.clone()),
                 clock: Arc::new(SimClock(self.skew_ms.clone())),
-                network: Arc::new(SimNetwork { mutant: self.common.mutant, connections: connections.clone() }),
+                network: Arc::new(SimNetwork { mutant: self.shared.mutant, connections: connections.clone() }),
                 listener: Box::new(SimListener { connections }),
                 checkpoint: self.checkpoint(),
-                session: self.id << 32 | self.life.get(),
+                session: self.id << 32 | self.incarnation.get(),
             },
-            observer: Arc::new(Listener {
+            observer: Arc::new(RecordingObserver {
                 member: self.id,
-                life: self.life.get(),
-                recorder: self.common.recorder.clone(),
-                panics: self.common.mutant == Some(Mutant::Panic),
+                incarnation: self.incarnation.get(),
+                recorder: self.shared.recorder.clone(),
+                panics: self.shared.mutant == Some(Mutant::Panic),
             }),
-            tuning: self.common.tuning.clone(),
+            tuning: self.shared.tuning.clone(),
         }
     }
 
@@ -227,31 +224,31 @@ impl Seat {
         Checkpoint::Faulty(Checkpoint::Memory(self.checkpoint.clone()).into(), self.checkpoint_faults.clone())
     }
 
-    fn seat_clients(&self, store: &Store) {
+    fn spawn_clients(&self, store: &Store) {
         for n in 0..CLIENTS {
-            spawn_local(self.client(store, n).run(self.common.quiet.clone()));
+            spawn_local(self.client(store, n).run(self.shared.quiet.clone()));
         }
-        let (recorder, mutant) = (self.common.recorder.clone(), self.common.mutant);
-        let (pool, chance, store) = (self.common.pool.clone(), self.chance.borrow_mut().fork(), store.clone());
-        spawn_local(WatcherSpawner { pool, store, recorder, chance, mutant }.run());
+        let (recorder, mutant) = (self.shared.recorder.clone(), self.shared.mutant);
+        let (pool, rng, store) = (self.shared.pool.clone(), self.rng.borrow_mut().fork(), store.clone());
+        spawn_local(WatcherSpawner { pool, store, recorder, rng, mutant }.run());
     }
 
     fn client(&self, store: &Store, n: u64) -> Client {
         Client {
-            number: (self.id << 32 | self.life.get()) << 8 | n,
+            number: (self.id << 32 | self.incarnation.get()) << 8 | n,
             member: self.id,
             store: store.clone(),
-            recorder: self.common.recorder.clone(),
-            chance: self.chance.borrow_mut().fork(),
-            mutant: self.common.mutant,
+            recorder: self.shared.recorder.clone(),
+            rng: self.rng.borrow_mut().fork(),
+            mutant: self.shared.mutant,
         }
     }
 
-    async fn obey(&self, store: Store, mut told: mpsc::Receiver<Command>) {
-        while let Some(command) = told.recv().await {
+    async fn execute(&self, store: Store, mut receiver: mpsc::Receiver<Command>) {
+        while let Some(command) = receiver.recv().await {
             match command {
                 Command::Shutdown => {
-                    self.forget_process();
+                    self.clear_process();
                     return store.shutdown().await;
                 }
                 Command::ReadAll => {
@@ -262,20 +259,20 @@ impl Seat {
             }
             let store = store.clone();
             spawn_local(async move {
-                // What is refused or times out under faults is asked again when they have ended.
-                let _outcome = obey(&store, command).await.is_ok();
+                // Commands that are rejected or time out during faults are retried after the faults have ended.
+                let _outcome = execute(&store, command).await.is_ok();
             });
         }
     }
 }
 
-/// The name of a member's host.
+/// Returns the host name of a member.
 pub(crate) fn host(id: u64) -> String {
     format!("m{id}")
 }
 
-async fn obey(store: &Store, command: Command) -> Result<(), StoreError> {
-    let deadline = Instant::now() + PATIENCE;
+async fn execute(store: &Store, command: Command) -> Result<(), StoreError> {
+    let deadline = Instant::now() + COMMAND_TIMEOUT;
     match command {
         Command::Initialize => store.initialize().await,
         Command::Add(member) => store.add_member(member, deadline).await,
@@ -290,42 +287,43 @@ async fn obey(store: &Store, command: Command) -> Result<(), StoreError> {
     }
 }
 
-/// Wall time of the simulated world, as a member's clock shows it.
+/// The simulated wall clock of one member.
 struct SimClock(Arc<AtomicI64>);
 
 impl Clock for SimClock {
     fn now_ms(&self) -> u64 {
-        let passed = turmoil::sim_elapsed().unwrap_or_default().as_millis() as i64;
-        (EPOCH_MS + passed + self.0.load(Ordering::Relaxed)) as u64
+        let elapsed = turmoil::sim_elapsed().unwrap_or_default().as_millis() as i64;
+        (EPOCH_MS + elapsed + self.0.load(Ordering::Relaxed)) as u64
     }
 }
 
-/// Writes down what a member applies.
-struct Listener {
+/// Records what a member applies.
+struct RecordingObserver {
     member: u64,
-    life: u64,
+    incarnation: u64,
     recorder: Recorder,
     panics: bool,
 }
 
-/// When a member panics that is to.
+/// The revision at which the `Panic` mutant panics.
 const PANICS_AT: u64 = 100;
 
-impl Listener {
-    fn note(&self, state: &State, events: &[Event]) {
-        let (member, life, revision, events) = (self.member, self.life, state.revision(), events.to_vec());
+impl RecordingObserver {
+    fn record(&self, state: &State, events: &[Event]) {
+        let (member, incarnation, revision, events) =
+            (self.member, self.incarnation, state.revision(), events.to_vec());
         let at = turmoil::sim_elapsed().unwrap_or_default();
-        self.recorder.open().heard.push(ObserverEvent { member, life, at, revision, events });
+        self.recorder.lock().observed.push(ObserverEvent { member, incarnation, at, revision, events });
     }
 }
 
-impl ApplyObserver for Listener {
+impl ApplyObserver for RecordingObserver {
     fn restored(&self, state: &State) {
-        self.note(state, &[]);
+        self.record(state, &[]);
     }
 
     fn applied(&self, state: &State, events: &[Event]) {
-        assert!(!self.panics || state.revision() < PANICS_AT, "put in on purpose");
-        self.note(state, events);
+        assert!(!self.panics || state.revision() < PANICS_AT, "injected panic");
+        self.record(state, events);
     }
 }

@@ -1,18 +1,18 @@
-//! Faults that are put in on purpose, at the simulation's edge, to show that its checks find them.
+//! Bugs injected deliberately at the boundary of the simulation, to prove that its checks detect them.
 
-/// A fault of a kind that stores have had.
+/// A class of bug that real stores have had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// Reads that should be linearizable are answered from the member's own state.
+    /// Linearizable reads are served from the member's local state.
     StaleRead,
-    /// The disk says that it has synced, and has not.
+    /// The disk reports a successful sync without syncing.
     SkippedSync,
-    /// A watcher is not given one revision in fifty.
+    /// A watcher misses one revision in fifty.
     DroppedEvent,
-    /// A peer that cannot be reached counts as one that has written: a majority is one too few.
+    /// An unreachable peer counts as having written, so the quorum is one too small.
     ShortQuorum,
-    /// A watcher that asks for history that is gone is given what is left, and not told.
+    /// A watcher that requests compacted history silently receives what remains.
     CompactionGap,
-    /// A member panics in the middle of its work.
+    /// A member panics while applying.
     Panic,
 }

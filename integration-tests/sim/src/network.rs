@@ -1,4 +1,4 @@
-//! The peers' network, over turmoil's TCP. Without TLS: what it protects from is not simulated here.
+//! The peer network, over turmoil's TCP. There is no TLS, since the attacks that it prevents are not simulated.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -8,20 +8,20 @@ use futures::stream;
 use tonic::transport::Channel;
 use turmoil::net::{TcpListener, TcpStream};
 use xebec_proto::dial::{DialError, Endpoint, connect_lazy_over};
-use xebec_store::world::{Caller, Callers, PeerIo, PeerListener, PeerNetwork, PeerStream, Traffic};
+use xebec_store::environment::{Caller, IncomingConnections, PeerIo, PeerListener, PeerNetwork, PeerStream, Traffic};
 
 use crate::connections::Connections;
 use crate::mutant::Mutant;
-use crate::yes_man;
+use crate::phantom_peer;
 
-/// Where all members listen.
+/// The peer port of all members.
 pub(crate) const PORT: u16 = 6444;
 
 /// Dials over the simulated network.
 pub(crate) struct SimNetwork {
-    /// A fault put in on purpose.
+    /// A deliberately injected bug.
     pub(crate) mutant: Option<Mutant>,
-    /// Those of the process that dials.
+    /// The connections of the dialling process.
     pub(crate) connections: Connections,
 }
 
@@ -46,7 +46,7 @@ async fn establish(
 ) -> Result<Box<dyn PeerIo>, DialError> {
     match dial(endpoint, timeout).await {
         Ok(stream) => Ok(Box::new(connections.add(stream))),
-        Err(_) if mutant == Some(Mutant::ShortQuorum) => Ok(Box::new(yes_man::connect())),
+        Err(_) if mutant == Some(Mutant::ShortQuorum) => Ok(Box::new(phantom_peer::connect())),
         Err(error) => Err(error),
     }
 }
@@ -59,22 +59,22 @@ async fn dial(endpoint: Endpoint, timeout: Duration) -> Result<TcpStream, DialEr
     }
 }
 
-/// A simulated port.
+/// A listener on the simulated network.
 pub(crate) struct SimListener {
-    /// Those of the process that listens.
+    /// The connections of the listening process.
     pub(crate) connections: Connections,
 }
 
 impl PeerListener for SimListener {
-    /// There is one thread for all.
-    fn incoming(self: Box<Self>) -> Callers {
-        let all = stream::unfold((None, self.connections), |(listener, connections)| async move {
+    /// All connections go to one stream, because the simulation has a single thread.
+    fn incoming(self: Box<Self>) -> IncomingConnections {
+        let accepted = stream::unfold((None, self.connections), |(listener, connections)| async move {
             match accept(listener, &connections).await {
                 Ok((listener, stream)) => Some((Ok(stream), (Some(listener), connections))),
                 Err(error) => Some((Err(error), (None, connections))),
             }
         });
-        Callers { consensus: Box::pin(all), requests: Box::pin(stream::empty()) }
+        IncomingConnections { consensus: Box::pin(accepted), requests: Box::pin(stream::empty()) }
     }
 }
 

@@ -1,8 +1,8 @@
-//! What happened in a simulation, as its checks want it: what clients asked and were told, what members applied, what watchers
-//! were given.
+//! The history of a simulation, as input for its checks: client requests and responses, what members applied, and what
+//! watchers received.
 //!
-//! Order is the order in which things were done on the simulation's one thread. That is what "before" means in all checks:
-//! whoever is told something is told it after it was decided.
+//! Entries are in execution order on the simulation's single thread. That order defines "before" in all checks: a
+//! response is always recorded after it was decided.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,202 +10,199 @@ use std::time::Duration;
 
 use xebec_store::kv::{Event, Revision};
 
-/// A value that a client puts: no two puts have the same.
+/// A value that a client writes, unique to each put.
 pub(crate) type Value = u64;
-/// One of the few keys that clients work on.
+/// One of the few keys that clients use.
 pub(crate) type Key = u8;
 
-/// What a client asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Request {
-    /// Puts one value under some keys, at once.
-    Put { keys: Vec<Key>, value: Value },
-    /// Removes a key.
-    Delete { key: Key },
-    /// Puts a value if the key has the expected one, else reads it.
-    Swap { key: Key, expected: Value, value: Value },
-    /// Reads what is newest.
-    Get { key: Key },
-    /// Reads what the member has.
-    Peek { key: Key },
+    /// Atomically writes one value to several keys.
+    Put {
+        keys: Vec<Key>,
+        value: Value,
+    },
+    Delete {
+        key: Key,
+    },
+    /// Writes a value if the key has the expected one; otherwise reads the key.
+    Swap {
+        key: Key,
+        expected: Value,
+        value: Value,
+    },
+    /// A linearizable read.
+    Get {
+        key: Key,
+    },
+    /// A read of the member's local state.
+    LocalGet {
+        key: Key,
+    },
 }
 
-/// What a client was told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Response {
-    /// It was done: the revision, and what stood there before, key by key.
+    /// The write succeeded, with its revision and the previous value of each key.
     Done { revision: Revision, before: Vec<Option<Value>> },
-    /// The comparison did not hold; what was found.
-    Differs { revision: Revision, found: Option<Value> },
-    /// What was read, in a state of this revision.
+    /// The comparison failed; `found` is the actual value.
+    CompareFailed { revision: Revision, found: Option<Value> },
+    /// The value read at this revision.
     Read { revision: Revision, value: Option<Value> },
-    /// Certainly nothing was done.
-    Refused(String),
-    /// It may have been done, or may be yet.
+    /// The request certainly had no effect.
+    Rejected(String),
+    /// The request may have taken effect, or may still do so.
     Unknown,
 }
 
-/// One request of a client.
+/// A client request and its outcome.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    /// Whose.
     pub(crate) client: u64,
-    /// At which member.
     pub(crate) member: u64,
-    /// What was asked.
-    pub(crate) ask: Request,
-    /// When it was made.
-    pub(crate) begun: u64,
-    /// When it was answered; `u64::MAX`: never.
+    pub(crate) request: Request,
+    /// Logical time at which the request was sent.
+    pub(crate) started: u64,
+    /// Logical time of the response; `u64::MAX` if there was none.
     pub(crate) ended: u64,
-    /// The answer.
-    pub(crate) told: Response,
+    pub(crate) response: Response,
 }
 
-/// Something that a member's observer was told.
+/// A notification to a member's apply observer.
 #[derive(Clone, Debug)]
 pub(crate) struct ObserverEvent {
-    /// Who.
     pub(crate) member: u64,
-    /// Which life of it.
-    pub(crate) life: u64,
-    /// When, in simulated time.
+    /// The member's incarnation, which increases with each restart.
+    pub(crate) incarnation: u64,
+    /// Simulated time of the notification.
     pub(crate) at: Duration,
-    /// The state's revision when it was told.
+    /// The state's revision at the time.
     pub(crate) revision: Revision,
-    /// The changes of one revision; none: the state was replaced as a whole.
+    /// The changes of one revision; empty if the whole state was replaced.
     pub(crate) events: Vec<Event>,
 }
 
-/// Something that a watcher was given.
+/// Something that a watcher received.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchRecord {
-    /// Who.
     pub(crate) watcher: u64,
-    /// What.
-    pub(crate) given: WatchResponse,
+    pub(crate) response: WatchResponse,
 }
 
-/// What a watcher is given.
 #[derive(Clone, Debug)]
 pub(crate) enum WatchResponse {
-    /// It began, or went on at another member, after this revision.
+    /// The watch started, or resumed at another member, after this revision.
     Resumed { after: Revision },
-    /// Changes, all of one revision.
+    /// The changes of one revision.
     Batch { events: Vec<Event> },
-    /// It has been given everything up to here.
+    /// All changes up to this revision have been delivered.
     Progress { revision: Revision },
-    /// History is gone up to here: the watcher goes on after this revision, from a fresh look at the state.
+    /// History was compacted: the watcher rereads the state and resumes after this revision.
     Compacted { resume_after: Revision },
 }
 
-/// A lease that a client was granted.
+/// A lease granted to a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lease {
-    /// When it was asked for, in simulated time.
-    pub(crate) asked: Duration,
-    /// How long it lives.
+    /// Simulated time of the request.
+    pub(crate) requested_at: Duration,
     pub(crate) ttl: Duration,
-    /// The client has asked to end it.
-    pub(crate) given_up: bool,
+    /// Whether the client has requested its revocation.
+    pub(crate) revoked: bool,
 }
 
-/// How a member stood at some moment.
+/// A member's state at one instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sample {
-    /// Who.
     pub(crate) member: u64,
-    /// Which life of it.
-    pub(crate) life: u64,
-    /// The last entry applied.
+    /// The member's incarnation.
+    pub(crate) incarnation: u64,
+    /// Index of the last applied entry.
     pub(crate) index: u64,
-    /// The state's hash.
     pub(crate) hash: u64,
-    /// The state's revision.
     pub(crate) revision: Revision,
 }
 
-/// Everything.
+/// The complete history of a simulation.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
-    next: u64,
-    values: Value,
-    /// Requests, in the order in which they were made.
+    clock: u64,
+    last_value: Value,
+    /// Requests, in the order in which they were sent.
     pub(crate) calls: Vec<Call>,
-    /// What observers were told, in order.
-    pub(crate) heard: Vec<ObserverEvent>,
-    /// What watchers were given, in order.
+    /// Observer notifications, in order.
+    pub(crate) observed: Vec<ObserverEvent>,
+    /// What watchers received, in order.
     pub(crate) watched: Vec<WatchRecord>,
-    /// Leases, by their id.
+    /// Leases by id.
     pub(crate) leases: BTreeMap<u64, Lease>,
-    /// Looks at members, in order.
+    /// Samples of member state, in order.
     pub(crate) samples: Vec<Sample>,
-    /// What was wrong at once.
+    /// Problems detected while the simulation ran.
     pub(crate) problems: Vec<String>,
-    /// It came to its end: nobody panicked on the way.
-    pub(crate) is_whole: bool,
+    /// Whether the simulation finished without a panic.
+    pub(crate) is_complete: bool,
 }
 
-/// Clones write the same record.
+/// Clones write to the same record.
 #[derive(Clone, Default)]
 pub(crate) struct Recorder(Arc<Mutex<Record>>);
 
 impl Recorder {
-    /// The record.
-    pub(crate) fn open(&self) -> MutexGuard<'_, Record> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Record> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The record, of a simulation that stands still; empty if it stands still while it writes it.
+    /// Takes the record of a stopped simulation. It is empty if the simulation stopped while holding the lock.
     pub(crate) fn take(&self) -> Record {
         self.0.try_lock().map(|mut record| std::mem::take(&mut *record)).unwrap_or_default()
     }
 
-    /// A value that nobody has put.
+    /// Returns a value that has not been written before.
     pub(crate) fn fresh_value(&self) -> Value {
-        let mut record = self.open();
-        record.values += 1;
-        record.values
+        let mut record = self.lock();
+        record.last_value += 1;
+        record.last_value
     }
 
-    /// A request is made; gives its number.
-    pub(crate) fn begin(&self, client: u64, member: u64, ask: Request) -> usize {
-        let mut record = self.open();
-        let begun = record.tick();
-        record.calls.push(Call { client, member, ask, begun, ended: u64::MAX, told: Response::Unknown });
+    /// Records the start of a request and returns its index.
+    pub(crate) fn start_call(&self, client: u64, member: u64, request: Request) -> usize {
+        let mut record = self.lock();
+        let started = record.tick();
+        record.calls.push(Call { client, member, request, started, ended: u64::MAX, response: Response::Unknown });
         record.calls.len() - 1
     }
 
-    /// It is answered. One whose outcome is unknown stays open.
-    pub(crate) fn end(&self, call: usize, told: Response) {
-        let mut record = self.open();
+    /// Records the response. A request with an unknown outcome stays open.
+    pub(crate) fn end_call(&self, call: usize, response: Response) {
+        let mut record = self.lock();
         let ended = record.tick();
         let call = &mut record.calls[call];
-        if told != Response::Unknown {
+        if response != Response::Unknown {
             call.ended = ended;
         }
-        call.told = told;
+        call.response = response;
     }
 }
 
 impl Record {
     fn tick(&mut self) -> u64 {
-        self.next += 1;
-        self.next
+        self.clock += 1;
+        self.clock
     }
 }
 
-/// A key's name in the store.
+/// Returns a key's name in the store.
 pub(crate) fn key_name(key: Key) -> String {
     format!("/sim/k{key}")
 }
 
-/// The key of a name; `None`: not one of the clients'.
+/// Parses a key name; `None` if it is not a client key.
 pub(crate) fn key_of(name: &[u8]) -> Option<Key> {
     std::str::from_utf8(name).ok()?.strip_prefix("/sim/k")?.parse().ok()
 }
 
-/// The value in bytes that a client put.
+/// Parses a value that a client wrote.
 pub(crate) fn value_of(bytes: &[u8]) -> Option<Value> {
     std::str::from_utf8(bytes).ok()?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! One simulation from its beginning to its end.
+//! Runs one simulation from start to finish.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,108 +9,106 @@ use std::time::Duration;
 
 use xebec_store::{StoreStatus, Tuning};
 
-use crate::chance::Chance;
 use crate::checks;
 use crate::cluster::Cluster;
 use crate::faults::{Fault, plan};
 use crate::hooks::simulated;
-use crate::member::{Command, Common, PATIENCE};
+use crate::member::{COMMAND_TIMEOUT, Command, SharedState};
 use crate::mutant::Mutant;
 use crate::record::{Record, Recorder};
-use crate::watchers::Pool;
+use crate::rng::SeededRng;
+use crate::watchers::WatcherPool;
 
 const WATCHERS: u64 = 3;
-/// A cluster is formed within it.
-const FORMING: Duration = Duration::from_secs(20);
-/// Clients work so long after everything was mended.
-const CALMING: Duration = Duration::from_millis(1_500);
-/// All members have the same, so long after everything was mended.
-const CONVERGING: Duration = Duration::from_secs(40);
-/// Between two attempts to bring the membership to an end.
-const RECONCILING: Duration = Duration::from_millis(500);
-/// Leases and watchers come to their end.
-const WINDING_UP: Duration = Duration::from_secs(20);
+/// Timeout for each step of forming the cluster.
+const FORM_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long clients keep working after all faults are healed.
+const CLIENT_TIME_AFTER_HEAL: Duration = Duration::from_millis(1_500);
+/// Timeout for all members to reach the same state after all faults are healed.
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(40);
+/// Interval between attempts to complete membership changes.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for leases to expire and watchers to catch up.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What to simulate.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// Everything follows from it.
+    /// Determines the whole simulation.
     pub seed: u64,
-    /// How long things go wrong, in simulated time.
+    /// How long faults are injected, in simulated time.
     pub faults_for: Duration,
-    /// A fault put in on purpose.
+    /// A deliberately injected bug.
     pub mutant: Option<Mutant>,
 }
 
-/// What came of it.
+/// The result of a simulation.
 #[derive(Debug)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
-    /// A number made of everything that was recorded.
+    /// A hash of the whole record.
     pub fingerprint: u64,
-    /// Requests of clients.
+    /// Number of client requests.
     pub requests: usize,
-    /// Revisions made.
+    /// Number of revisions created.
     pub revisions: u64,
-    /// Faults that happened.
+    /// Number of injected faults by type.
     pub faults: BTreeMap<Fault, u64>,
-    /// Time that passed in the simulated world.
+    /// Elapsed simulated time.
     pub simulated: Duration,
-    /// What should not be.
+    /// Violated invariants.
     pub violations: Vec<String>,
-    /// What a member panicked with: the end of this simulation, which was checked as far as it came.
+    /// The message of a member's panic. A panic ends the simulation; the history up to that point is still checked.
     pub panic: Option<String>,
 }
 
 impl Report {
-    /// Whether all was as it should be.
-    pub fn is_good(&self) -> bool {
+    /// Whether there were no violations and no panic.
+    pub fn passed(&self) -> bool {
         self.violations.is_empty() && self.panic.is_none()
     }
 }
 
 impl Scenario {
-    /// A seed, as it is run over and over.
-    pub fn of(seed: u64) -> Scenario {
+    /// The default scenario for a seed.
+    pub fn with_seed(seed: u64) -> Scenario {
         Scenario { seed, faults_for: Duration::from_secs(8), mutant: None }
     }
 
-    /// Runs it, on a thread of its own.
+    /// Runs the scenario on its own thread.
     pub fn run(self) -> Report {
         let recorder = Recorder::default();
-        let written = recorder.clone();
-        simulated(self.seed, move || self.play(&written)).unwrap_or_else(|panic| {
+        let thread_recorder = recorder.clone();
+        simulated(self.seed, move || self.simulate(&thread_recorder)).unwrap_or_else(|panic| {
             let mut report = self.report(&recorder.take());
             report.panic = Some(panic);
             report
         })
     }
 
-    fn play(self, recorder: &Recorder) -> Report {
-        let mut chance = Chance::new(self.seed);
+    fn simulate(self, recorder: &Recorder) -> Report {
+        let mut rng = SeededRng::new(self.seed);
         let quiet = Arc::new(AtomicBool::new(false));
-        let common = Common {
+        let shared = SharedState {
             recorder: recorder.clone(),
-            pool: Pool::of(WATCHERS),
+            pool: WatcherPool::with_watchers(WATCHERS),
             tuning: tuning(),
             mutant: self.mutant,
             quiet: quiet.clone(),
         };
-        let members = if chance.percent(75) { 3 } else { 5 };
-        let mut cluster = Cluster::new(chance.next(), members, common);
+        let members = if rng.percent(75) { 3 } else { 5 };
+        let mut cluster = Cluster::new(rng.next(), members, shared);
         let mut problems = Vec::new();
         if form(&mut cluster, members) {
-            suffer(&mut cluster, &mut chance, self.faults_for);
+            inject_faults(&mut cluster, &mut rng, self.faults_for);
             problems.extend(recover(&mut cluster, &quiet));
         } else {
             problems.push("no cluster was formed".to_owned());
         }
-        let (simulated, faults) = (cluster.now(), std::mem::take(&mut cluster.happened));
+        let (simulated, faults) = (cluster.now(), std::mem::take(&mut cluster.injected));
         drop(cluster);
-        let mut record = recorder.open();
+        let mut record = recorder.lock();
         record.problems.extend(problems);
-        record.is_whole = true;
+        record.is_complete = true;
         Report { faults, simulated, ..self.report(&record) }
     }
 
@@ -121,14 +119,14 @@ impl Scenario {
             requests: record.calls.len(),
             revisions: record.samples.iter().map(|sample| sample.revision).max().unwrap_or_default(),
             faults: BTreeMap::new(),
-            simulated: record.heard.last().map_or(Duration::ZERO, |heard| heard.at),
+            simulated: record.observed.last().map_or(Duration::ZERO, |event| event.at),
             violations: checks::violations(record),
             panic: None,
         }
     }
 }
 
-/// Small, so that segments roll, snapshots are made and history is dropped within seconds.
+/// Small limits, so that segments roll over, snapshots are taken and history is compacted within seconds.
 pub(crate) fn tuning() -> Tuning {
     Tuning {
         segment_bytes: 16 << 10,
@@ -148,26 +146,26 @@ fn fingerprint(record: &impl fmt::Debug) -> u64 {
     hasher.finish()
 }
 
-/// The first member founds the cluster and takes the others in.
+/// Initializes the cluster on the first member and adds the others.
 pub(crate) fn form(cluster: &mut Cluster, members: u64) -> bool {
-    let runs = |cluster: &Cluster| cluster.seats().all(|seat| seat.store().is_some());
-    if !cluster.step_until(FORMING, runs) {
+    let all_running = |cluster: &Cluster| cluster.seats().all(|host| host.store().is_some());
+    if !cluster.step_until(FORM_TIMEOUT, all_running) {
         return false;
     }
     if let Some(first) = cluster.seats().next() {
         first.command(Command::Initialize);
     }
-    if !cluster.step_until(FORMING, |cluster| cluster.leader().is_some()) {
+    if !cluster.step_until(FORM_TIMEOUT, |cluster| cluster.leader().is_some()) {
         return false;
     }
     (2..=members).all(|id| {
-        let member = cluster.seats().find(|seat| seat.id == id).map(|seat| seat.member());
-        member.into_iter().for_each(|member| cluster.tell_leader(Command::Add(member)));
-        cluster.step_until(FORMING, |cluster| status(cluster).is_some_and(|status| is_voter(&status, id)))
+        let member = cluster.seats().find(|host| host.id == id).map(|host| host.member());
+        member.into_iter().for_each(|member| cluster.send_to_leader(Command::Add(member)));
+        cluster.step_until(FORM_TIMEOUT, |cluster| status(cluster).is_some_and(|status| is_voter(&status, id)))
     })
 }
 
-/// As the leader sees the cluster.
+/// Returns the leader's view of the cluster.
 fn status(cluster: &Cluster) -> Option<StoreStatus> {
     Some(cluster.leader()?.store()?.status())
 }
@@ -176,105 +174,106 @@ fn is_voter(status: &StoreStatus, id: u64) -> bool {
     status.committed_members.contains(&id) && status.members.iter().any(|member| member.member.id == id && member.voter)
 }
 
-fn suffer(cluster: &mut Cluster, chance: &mut Chance, faults_for: Duration) {
+fn inject_faults(cluster: &mut Cluster, rng: &mut SeededRng, faults_for: Duration) {
     let end = cluster.now() + faults_for;
-    let mut planned = plan(chance, cluster.now(), end).into_iter().peekable();
+    let mut planned = plan(rng, cluster.now(), end).into_iter().peekable();
     while cluster.is_before(end) {
         while let Some(due) = planned.next_if(|planned| planned.at <= cluster.now()) {
-            cluster.strike(&due);
+            cluster.inject(&due);
         }
-        step_and_look(cluster);
+        step_and_sample(cluster);
     }
 }
 
-fn step_and_look(cluster: &mut Cluster) {
+fn step_and_sample(cluster: &mut Cluster) {
     cluster.step();
-    if cluster.is_time_to_look() {
+    if cluster.is_sample_due() {
         cluster.sample();
     }
 }
 
-/// Mends everything, and gives what does not come right.
+/// Heals all faults and returns the problems that remain.
 fn recover(cluster: &mut Cluster, quiet: &AtomicBool) -> Vec<String> {
     cluster.heal();
-    // Changes of the membership that are under way come to their end, one way or the other; clients need not work so long.
-    let (calm, settled) = (cluster.now() + CALMING, cluster.now() + PATIENCE);
+    // Wait for pending membership changes to succeed or fail; clients can stop earlier.
+    let (clients_stop, settled) = (cluster.now() + CLIENT_TIME_AFTER_HEAL, cluster.now() + COMMAND_TIMEOUT);
     while cluster.is_before(settled) {
-        step_and_look(cluster);
-        quiet.fetch_or(cluster.now() >= calm, Ordering::Relaxed);
+        step_and_sample(cluster);
+        quiet.fetch_or(cluster.now() >= clients_stop, Ordering::Relaxed);
     }
-    let end = cluster.now() + CONVERGING;
+    let end = cluster.now() + CONVERGE_TIMEOUT;
     while cluster.is_before(end) {
         reconcile(cluster);
-        let next = cluster.now() + RECONCILING;
+        let next = cluster.now() + RECONCILE_INTERVAL;
         while cluster.is_before(next) {
-            step_and_look(cluster);
+            step_and_sample(cluster);
         }
         if differences(cluster).is_empty() {
-            return wind_up(cluster);
+            return drain(cluster);
         }
     }
     differences(cluster).into_iter().map(|difference| format!("does not converge: {difference}")).collect()
 }
 
-/// Learners become voters, and whoever is not in the membership goes.
+/// Promotes learners to voters and retires hosts that are not members.
 fn reconcile(cluster: &mut Cluster) {
     let Some(status) = status(cluster) else { return };
     let outside: Vec<u64> =
-        cluster.seats().map(|seat| seat.id).filter(|id| !status.members.iter().any(|m| m.member.id == *id)).collect();
+        cluster.seats().map(|host| host.id).filter(|id| !status.members.iter().any(|m| m.member.id == *id)).collect();
     outside.into_iter().for_each(|id| cluster.retire(id));
     for member in status.members.iter().filter(|member| !member.voter) {
-        cluster.tell_leader(Command::Add(member.member.clone()));
+        cluster.send_to_leader(Command::Add(member.member.clone()));
     }
 }
 
-/// In what the members differ, or fall short.
+/// Describes how the members have not converged yet.
 fn differences(cluster: &Cluster) -> Vec<String> {
-    let Some(leader) = status(cluster) else { return vec!["nobody leads".to_owned()] };
+    let Some(leader) = status(cluster) else { return vec!["there is no leader".to_owned()] };
     let mut differences = Vec::new();
     if leader.members.iter().any(|member| !member.voter) {
         differences.push("there are learners left".to_owned());
     }
-    for seat in cluster.seats() {
-        let Some(store) = seat.store() else {
-            differences.push(format!("member {} does not run", seat.id));
+    for host in cluster.seats() {
+        let Some(store) = host.store() else {
+            differences.push(format!("member {} is not running", host.id));
             continue;
         };
         let status = store.status();
         if status.applied_index != leader.applied_index {
-            let (id, applied, wanted) = (seat.id, status.applied_index, leader.applied_index);
-            differences.push(format!("member {id} has applied {applied}, the leader {wanted}"));
+            let (id, applied, leader_applied) = (host.id, status.applied_index, leader.applied_index);
+            differences.push(format!("member {id} has applied {applied}, the leader {leader_applied}"));
         }
         if status.committed_members != leader.committed_members {
-            let (id, has) = (seat.id, status.committed_members);
-            differences.push(format!("member {id} has the members {has:?}, the leader {:?}", leader.committed_members));
+            let (id, committed) = (host.id, status.committed_members);
+            differences
+                .push(format!("member {id} has the members {committed:?}, the leader {:?}", leader.committed_members));
         }
     }
     differences
 }
 
-/// The last requests are answered, leases end, and watchers get to see all of it.
-fn wind_up(cluster: &mut Cluster) -> Vec<String> {
-    cluster.seats().for_each(|seat| seat.command(Command::ReadAll));
+/// Waits until the final requests complete, leases expire and watchers have received all changes.
+fn drain(cluster: &mut Cluster) -> Vec<String> {
+    cluster.seats().for_each(|host| host.command(Command::ReadAll));
     let ended = |cluster: &Cluster| leftovers(cluster).is_empty();
-    if cluster.step_until(WINDING_UP, ended) {
+    if cluster.step_until(DRAIN_TIMEOUT, ended) {
         cluster.sample();
         return Vec::new();
     }
     leftovers(cluster)
 }
 
-/// A member may hear only now that it was removed. It keeps what it had then.
+/// Skips removed members: one may learn of its removal only now, and keeps the state that it had then.
 fn leftovers(cluster: &Cluster) -> Vec<String> {
-    let mut left = Vec::new();
+    let mut problems = Vec::new();
     let mut newest = 0;
-    for store in cluster.seats().filter_map(|seat| seat.store()).filter(|store| !store.status().removed) {
+    for store in cluster.seats().filter_map(|host| host.store()).filter(|store| !store.status().removed) {
         let state = store.state();
         newest = state.revision().max(newest);
         if state.count(b"/lease/") > 0 {
-            left.push("keys outlive their lease".to_owned());
+            problems.push("keys outlive their lease".to_owned());
         }
     }
-    left.extend(cluster.unread(newest));
-    left
+    problems.extend(cluster.lagging_watchers(newest));
+    problems
 }

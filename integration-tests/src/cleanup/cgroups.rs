@@ -1,4 +1,4 @@
-//! Cgroups of a run, in every hierarchy (version 1, 2 or both): `/<prefix>-<worker>` and all below.
+//! The cgroups of a run in every hierarchy (v1, v2 or both): `/<prefix>-<worker>` and everything below.
 
 use std::path::{Path, PathBuf};
 
@@ -6,40 +6,40 @@ use anyhow::{Context, Result};
 
 const ROOT: &str = "/sys/fs/cgroup";
 
-/// Removes them, leaves first. Processes must be gone.
+/// Removes the cgroups, leaves first. Their processes must have exited.
 pub(super) fn remove_with_prefix(prefix: &str) -> Result<()> {
-    with_prefix(prefix)?.iter().try_for_each(|folder| remove(folder))
+    with_prefix(prefix)?.iter().try_for_each(|dir| remove(dir))
 }
 
-/// Those that there are.
+/// Returns the existing cgroups with this prefix.
 pub(super) fn with_prefix(prefix: &str) -> Result<Vec<PathBuf>> {
     let (start, mut found) = (format!("{prefix}-"), Vec::new());
     for hierarchy in hierarchies()? {
-        found.extend(folders(&hierarchy)?.into_iter().filter(|folder| named(folder, &start)));
+        found.extend(subdirs(&hierarchy)?.into_iter().filter(|dir| name_starts_with(dir, &start)));
     }
     Ok(found)
 }
 
-fn named(folder: &Path, start: &str) -> bool {
-    folder.file_name().is_some_and(|name| name.to_string_lossy().starts_with(start))
+fn name_starts_with(dir: &Path, start: &str) -> bool {
+    dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with(start))
 }
 
-/// The root (version 2) and each folder in it (version 1's controllers).
+/// Returns the root (cgroup v2) and each directory in it (the v1 controllers).
 fn hierarchies() -> Result<Vec<PathBuf>> {
     let root = PathBuf::from(ROOT);
-    let mut all = folders(&root)?;
-    all.push(root);
-    Ok(all)
+    let mut cgroups = subdirs(&root)?;
+    cgroups.push(root);
+    Ok(cgroups)
 }
 
-fn folders(of: &Path) -> Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(of).with_context(|| format!("list {}", of.display()))?;
-    let folders = entries.filter_map(Result::ok).filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    Ok(folders.map(|entry| entry.path()).collect())
+fn subdirs(parent: &Path) -> Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(parent).with_context(|| format!("list {}", parent.display()))?;
+    let subdirs = entries.filter_map(Result::ok).filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    Ok(subdirs.map(|entry| entry.path()).collect())
 }
 
-/// A cgroup's files cannot be removed; the directory itself can, once no cgroup is below it.
-fn remove(folder: &Path) -> Result<()> {
-    folders(folder)?.iter().try_for_each(|child| remove(child))?;
-    std::fs::remove_dir(folder).with_context(|| format!("remove cgroup {}", folder.display()))
+/// A cgroup's files cannot be removed, but its directory can once it has no child cgroups.
+fn remove(dir: &Path) -> Result<()> {
+    subdirs(dir)?.iter().try_for_each(|child| remove(child))?;
+    std::fs::remove_dir(dir).with_context(|| format!("remove cgroup {}", dir.display()))
 }

@@ -1,4 +1,5 @@
-//! The processes of a run: those recorded, those whose command line names its directory, and all their descendants.
+//! Finds the processes of a run: recorded ones, those whose command line contains its directory, and all their
+//! descendants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,21 +9,29 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::record::{Record, Started};
+use crate::hosts::record::{ProcessIdentity, RunRecord};
 
-/// Everything of the run that still runs, this process and its ancestors apart.
-pub(super) fn of_run(directory: &Path) -> Result<Vec<Started>> {
+/// Returns the run's live processes, except this process and its ancestors.
+pub(super) fn of_run(directory: &Path) -> Result<Vec<ProcessIdentity>> {
     let parents = parents()?;
-    let spared = ancestors(i32::try_from(std::process::id()).context("this process's id")?, &parents);
-    let recorded = Record::load(directory)?.processes.into_iter().filter(Started::runs).map(|started| started.pid);
-    let named = parents.keys().copied().filter(|pid| names(*pid, directory));
-    let roots: BTreeSet<i32> = recorded.chain(named).filter(|pid| !spared.contains(pid)).collect();
-    Ok(with_descendants(roots, &parents).into_iter().filter(|pid| !is_zombie(*pid)).filter_map(Started::of).collect())
+    let excluded = ancestors(i32::try_from(std::process::id()).context("this process's id")?, &parents);
+    let recorded = RunRecord::load(directory)?
+        .processes
+        .into_iter()
+        .filter(ProcessIdentity::is_running)
+        .map(|started| started.pid);
+    let matching = parents.keys().copied().filter(|pid| has_argument_under(*pid, directory));
+    let roots: BTreeSet<i32> = recorded.chain(matching).filter(|pid| !excluded.contains(pid)).collect();
+    Ok(with_descendants(roots, &parents)
+        .into_iter()
+        .filter(|pid| !is_zombie(*pid))
+        .filter_map(ProcessIdentity::of)
+        .collect())
 }
 
-/// SIGKILL, to each that is still the one that was found.
-pub(super) fn kill_all(processes: &[Started]) -> Result<()> {
-    for process in processes.iter().filter(|process| process.runs()) {
+/// Sends SIGKILL to each process whose PID has not been reused.
+pub(super) fn kill_all(processes: &[ProcessIdentity]) -> Result<()> {
+    for process in processes.iter().filter(|process| process.is_running()) {
         match kill(Pid::from_raw(process.pid), Signal::SIGKILL) {
             Ok(()) | Err(Errno::ESRCH) => {}
             Err(error) => return Err(error).with_context(|| format!("kill process {}", process.pid)),
@@ -31,8 +40,8 @@ pub(super) fn kill_all(processes: &[Started]) -> Result<()> {
     Ok(())
 }
 
-/// Whether an argument is the directory or something below it.
-fn names(pid: i32, directory: &Path) -> bool {
+/// Whether one of the process's arguments is the directory or a path below it.
+fn has_argument_under(pid: i32, directory: &Path) -> bool {
     let Ok(line) = std::fs::read(format!("/proc/{pid}/cmdline")) else { return false };
     let arguments = line.split(|byte| *byte == 0).map(|argument| String::from_utf8_lossy(argument).into_owned());
     arguments.into_iter().any(|argument| {
@@ -46,7 +55,7 @@ fn is_zombie(pid: i32) -> bool {
     stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with('Z'))
 }
 
-/// Each process and its parent.
+/// Maps each PID to its parent.
 fn parents() -> Result<BTreeMap<i32, i32>> {
     let entries = std::fs::read_dir("/proc").context("list /proc")?;
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
@@ -79,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn descendants_are_found_however_deep_and_strangers_are_not() {
+    fn descendants_are_found_at_any_depth_without_unrelated_processes() {
         let parents = BTreeMap::from([(2, 1), (3, 2), (4, 3), (5, 1)]);
         assert_eq!(with_descendants(BTreeSet::from([2]), &parents), BTreeSet::from([2, 3, 4]));
     }

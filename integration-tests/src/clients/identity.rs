@@ -1,4 +1,5 @@
-//! Each client is somebody: a ServiceAccount of its own with every permission, so that the audit log tells them apart.
+//! Gives each test client its own ServiceAccount with cluster-admin permissions, so that the audit log distinguishes
+//! the clients.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -14,45 +15,45 @@ use crate::cli::Client;
 use crate::cluster::Cluster;
 use crate::rest;
 
-/// Who calls: a name, a kubeconfig, a namespace and a home.
+/// The identity of a test client: name, kubeconfig, namespace and home directory.
 #[derive(Clone, Debug)]
-pub struct Caller {
+pub struct ClientIdentity {
     /// The name of the ServiceAccount, and of the namespace it works in.
     pub name: String,
-    /// A folder of its own, for caches and whatever it writes.
+    /// The client's home directory, for caches and other files that it writes.
     pub home: PathBuf,
     kubeconfig: PathBuf,
 }
 
-impl Caller {
-    /// Makes the account, its token and its namespace.
-    pub fn new(cluster: &Cluster, clients: &Clients, name: &str) -> Result<Caller> {
+impl ClientIdentity {
+    /// Creates the ServiceAccount, its token and its namespace.
+    pub fn new(cluster: &Cluster, clients: &Clients, name: &str) -> Result<ClientIdentity> {
         let home = cluster.plan.directory().join("clients").join(name);
-        std::fs::create_dir_all(&home).with_context(|| format!("make {}", home.display()))?;
-        let admin = Client::new(&clients.program("kubectl"), &cluster.kubeconfig()).with("HOME", text(&home)?);
-        admin.run_with_input(&["apply", "-f", "-"], &account(name))?;
+        std::fs::create_dir_all(&home).with_context(|| format!("create {}", home.display()))?;
+        let admin = Client::new(&clients.binary("kubectl"), &cluster.kubeconfig()).with_env("HOME", path_str(&home)?);
+        admin.run_with_input(&["apply", "-f", "-"], &account_manifest(name))?;
         let token = admin.run(&["create", "token", name, "-n", NAMESPACE, "--duration=1h"])?;
         let ca = rest::identity(&cluster.kubeconfig())?.ca;
-        let server = cluster.masters.first().context("a cluster has a master")?.api();
+        let server = cluster.masters.first().context("the cluster has no master")?.api();
         let kubeconfig = home.join("kubeconfig");
         let file = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&kubeconfig);
         let content = kubeconfig_text(name, &server, &STANDARD.encode(ca), token.trim());
         file.and_then(|mut file| file.write_all(content.as_bytes()))
             .with_context(|| format!("write {}", kubeconfig.display()))?;
-        Ok(Caller { name: name.to_owned(), home, kubeconfig })
+        Ok(ClientIdentity { name: name.to_owned(), home, kubeconfig })
     }
 
-    /// A program as this caller.
-    pub fn runs(&self, program: &Path) -> Result<Client> {
-        Ok(Client::new(program, &self.kubeconfig).with("HOME", text(&self.home)?))
+    /// Returns a client that runs `binary` with this identity.
+    pub fn client_for(&self, binary: &Path) -> Result<Client> {
+        Ok(Client::new(binary, &self.kubeconfig).with_env("HOME", path_str(&self.home)?))
     }
 }
 
-fn text(path: &Path) -> Result<&str> {
-    path.to_str().context("a path that is text")
+fn path_str(path: &Path) -> Result<&str> {
+    path.to_str().context("path is not valid UTF-8")
 }
 
-fn account(name: &str) -> String {
+fn account_manifest(name: &str) -> String {
     format!(
         "apiVersion: v1
 kind: Namespace

@@ -1,17 +1,17 @@
-//! The program on kube-rs: a workspace of its own, so that its dependencies change nothing about the product's.
+//! Builds the kube-rs test client. It has its own Cargo workspace, so that its dependencies do not affect the
+//! product's.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result};
 
-/// Builds it.
-pub(super) fn build(sources: &Path, folder: &Path) -> Result<()> {
-    let target = folder.join("kube-rs");
+pub(super) fn build(sources: &Path, dir: &Path) -> Result<()> {
+    let target = dir.join("kube-rs");
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command.args(["build", "--quiet", "--locked", "--target-dir"]).arg(&target).current_dir(sources.join("kube-rs"));
-    super::step(&mut command)?;
-    let (built, program) = (target.join("debug/kube-rs-scenario"), folder.join("bin/kube-rs"));
-    std::fs::copy(&built, &program).with_context(|| format!("copy {}", built.display())).map(drop)
+    super::run_build_step(&mut command)?;
+    let (built, binary) = (target.join("debug/kube-rs-scenario"), dir.join("bin/kube-rs"));
+    std::fs::copy(&built, &binary).with_context(|| format!("copy {}", built.display())).map(drop)
 }

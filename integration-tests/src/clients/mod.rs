@@ -1,8 +1,9 @@
-//! Other people's clients, built from their published sources at pinned versions, as their users have them: kubectl of three
-//! releases, helm, a program on client-go, one on kube-rs, one on the Python client.
+//! Third-party clients, built from their published sources at pinned versions: three releases of kubectl, helm, and one
+//! test client each for client-go, kube-rs and the Python client.
 //!
-//! Their sources and pins are in `integration-tests/clients/`; what is built goes to `target/clients/`. Building again what is built
-//! takes a few seconds, so whoever needs the programs builds them: nothing is left out because something was not installed.
+//! The sources and pins are in `integration-tests/clients/`, and build output goes to `target/clients/`. An up-to-date
+//! build takes only seconds, so every test that needs the clients builds them, and none is skipped because a client is
+//! not installed.
 
 pub(crate) mod go;
 mod identity;
@@ -10,32 +11,32 @@ mod kube_rs;
 mod python;
 mod requests;
 
-pub use identity::Caller;
-pub use requests::Requests;
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+pub use identity::ClientIdentity;
+pub use requests::Requests;
 
 use crate::artifacts::workspace;
+pub use crate::compat::deprecated_clients_aliases::*;
 use crate::wait;
 
-/// The programs.
+/// The built clients.
 #[derive(Clone, Debug)]
 pub struct Clients {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
-/// Once a process is enough.
+/// The clients are built once per process.
 static BUILT: Mutex<Option<Clients>> = Mutex::new(None);
-/// How soon it is noticed that a step of building has ended.
-const LOOK: Duration = Duration::from_millis(50);
+/// How often a build step is checked for completion.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Clients {
-    /// Builds all of them but [`Clients::kubectl_in_between`], those that are built already in no time.
+    /// Builds all clients except [`Clients::intermediate_kubectl`]. Up-to-date clients are not rebuilt.
     pub fn build() -> Result<Clients> {
         let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
         if built.is_none() {
@@ -45,46 +46,46 @@ impl Clients {
     }
 
     fn build_now() -> Result<Clients> {
-        let (sources, folder) = (workspace().join("integration-tests/clients"), folder());
-        let bin = folder.join("bin");
-        std::fs::create_dir_all(&bin).with_context(|| format!("make {}", folder.display()))?;
-        python::build(&sources, &folder).context("the Python client")?;
-        go::build(&bin).context("the clients in Go")?;
-        go::build_older(go::OLD, &bin).context("the oldest kubectl")?;
-        kube_rs::build(&sources, &folder).context("the client in Rust")?;
-        Ok(Clients { folder })
+        let (sources, dir) = (workspace().join("integration-tests/clients"), dir());
+        let bin = dir.join("bin");
+        std::fs::create_dir_all(&bin).with_context(|| format!("create {}", dir.display()))?;
+        python::build(&sources, &dir).context("the Python client")?;
+        go::build(&bin).context("the Go clients")?;
+        go::build_older_kubectl(go::KUBECTL_1_28, &bin).context("the oldest kubectl")?;
+        kube_rs::build(&sources, &dir).context("the Rust client")?;
+        Ok(Clients { dir })
     }
 
-    /// Builds a kubectl between the oldest and the newest, and gives its name. Continuous integration does without it.
-    pub fn kubectl_in_between(&self) -> Result<&'static str> {
-        let (name, _) = go::BETWEEN;
-        go::build_older(go::BETWEEN, &self.folder.join("bin")).with_context(|| name.to_owned())?;
+    /// Builds a kubectl between the oldest and the newest release and returns its name. CI skips it.
+    pub fn intermediate_kubectl(&self) -> Result<&'static str> {
+        let (name, _) = go::KUBECTL_1_31;
+        go::build_older_kubectl(go::KUBECTL_1_31, &self.dir.join("bin")).with_context(|| name.to_owned())?;
         Ok(name)
     }
 
-    /// A program by its name: `kubectl`, `kubectl-1.28`, `kubectl-1.31`, `helm`, `informer`, `kube-rs`.
-    pub fn program(&self, name: &str) -> PathBuf {
-        self.folder.join("bin").join(name)
+    /// Returns the path of a client: `kubectl`, `kubectl-1.28`, `kubectl-1.31`, `helm`, `informer` or `kube-rs`.
+    pub fn binary(&self, name: &str) -> PathBuf {
+        self.dir.join("bin").join(name)
     }
 
-    /// The story that is told in Python.
-    pub fn python_story(&self) -> PathBuf {
+    /// Returns the path of the Python scenario script.
+    pub fn python_scenario(&self) -> PathBuf {
         workspace().join("integration-tests/clients/python/scenario.py")
     }
 
-    /// The interpreter that has the Python client.
+    /// Returns the interpreter that has the Python client installed.
     pub fn python(&self) -> PathBuf {
-        self.folder.join("python/bin/python")
+        self.dir.join("python/bin/python")
     }
 }
 
-/// Where everything of the clients lies.
-fn folder() -> PathBuf {
+/// Returns the build output directory.
+fn dir() -> PathBuf {
     workspace().join("target/clients")
 }
 
-/// Runs a step of building; what it says goes to standard error. It ends early when all waits do.
-fn step(command: &mut Command) -> Result<()> {
+/// Runs a build step, with its output on standard error. The step is killed if the run is interrupted.
+fn run_build_step(command: &mut Command) -> Result<()> {
     let line = format!("{command:?}");
     let mut child = command.stdin(Stdio::null()).spawn().with_context(|| format!("start {line}"))?;
     let status = loop {
@@ -92,24 +93,27 @@ fn step(command: &mut Command) -> Result<()> {
             break status;
         }
         if wait::is_interrupted() {
-            child.kill().and_then(|()| child.wait()).with_context(|| format!("end {line}"))?;
+            child.kill().and_then(|()| child.wait()).with_context(|| format!("kill {line}"))?;
             bail!("interrupted: {line}");
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     };
     ensure!(status.success(), "{line} failed ({status})");
     Ok(())
 }
 
-/// Makes a virtual environment of Python with the packages of a file of pins, unless it is there.
-pub fn environment(folder: &Path, pins: &Path) -> Result<()> {
+/// Creates a Python virtual environment with the pinned packages, unless it is up to date.
+pub fn ensure_venv(dir: &Path, pins: &Path) -> Result<()> {
     let wanted = std::fs::read_to_string(pins).with_context(|| format!("read {}", pins.display()))?;
-    let stamp = folder.join("installed.txt");
+    let stamp = dir.join("installed.txt");
     if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == wanted) {
         return Ok(());
     }
-    step(Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder)).context("the package python3-venv")?;
-    let pip = folder.join("bin/pip");
-    step(Command::new(pip).args(["install", "--quiet", "--disable-pip-version-check", "--requirement"]).arg(pins))?;
+    run_build_step(Command::new("python3").args(["-m", "venv", "--clear"]).arg(dir))
+        .context("the package python3-venv")?;
+    let pip = dir.join("bin/pip");
+    run_build_step(
+        Command::new(pip).args(["install", "--quiet", "--disable-pip-version-check", "--requirement"]).arg(pins),
+    )?;
     std::fs::write(&stamp, wanted).with_context(|| format!("write {}", stamp.display()))
 }

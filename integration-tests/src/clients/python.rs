@@ -1,10 +1,9 @@
-//! The Python client, in an environment of its own.
+//! Installs the Python client in its own virtual environment.
 
 use std::path::Path;
 
 use anyhow::Result;
 
-/// Installs it.
-pub(super) fn build(sources: &Path, folder: &Path) -> Result<()> {
-    super::environment(&folder.join("python"), &sources.join("python/requirements.txt"))
+pub(super) fn build(sources: &Path, dir: &Path) -> Result<()> {
+    super::ensure_venv(&dir.join("python"), &sources.join("python/requirements.txt"))
 }

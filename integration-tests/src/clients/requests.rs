@@ -1,4 +1,4 @@
-//! What clients have asked for and got, read off the masters' audit logs.
+//! Collects the successful requests of the test clients from the masters' audit logs.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,28 +7,28 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-/// Where the clients' accounts are.
+/// The namespace of the clients' ServiceAccounts.
 pub(super) const NAMESPACE: &str = "clients";
 
-/// Requests that were answered as asked: client, API version, resource with subresource, and verb.
+/// A set of successful requests: client, API version, resource with subresource, and verb.
 ///
-/// As text it is a line each, sorted, with tabs between the columns.
+/// The text form has one line per request, sorted, with tab-separated columns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requests(BTreeSet<[String; 4]>);
 
 impl Requests {
-    /// Those of the clients' accounts, out of all files of an audit log.
-    pub fn of_clients(&mut self, audit: &Path) -> Result<()> {
+    /// Adds the requests of the clients' ServiceAccounts from all files in an audit log directory.
+    pub fn add_from_audit_logs(&mut self, audit: &Path) -> Result<()> {
         let entries = std::fs::read_dir(audit).with_context(|| format!("list {}", audit.display()))?;
         for path in entries.filter_map(|entry| Some(entry.ok()?.path())) {
             let text = std::fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
             let events = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-            self.0.extend(events.filter_map(|event| request(&event)));
+            self.0.extend(events.filter_map(|event| successful_request(&event)));
         }
         Ok(())
     }
 
-    /// From their text.
+    /// Parses the text form.
     pub fn parse(text: &str) -> Requests {
         let line = |line: &str| {
             let columns: Vec<String> = line.split('\t').map(str::to_owned).collect();
@@ -37,27 +37,26 @@ impl Requests {
         Requests(text.lines().filter_map(line).collect())
     }
 
-    /// Those that are not among the others.
+    /// Returns the requests that are not in `others`.
     pub fn without(&self, others: &Requests) -> Requests {
         Requests(self.0.difference(&others.0).cloned().collect())
     }
 
-    /// These and the others.
+    /// Returns the union with `others`.
     pub fn with(&self, others: &Requests) -> Requests {
         Requests(self.0.union(&others.0).cloned().collect())
     }
 
-    /// Who has made any.
+    /// Returns the clients that made at least one request.
     pub fn clients(&self) -> BTreeSet<String> {
         self.0.iter().map(|[client, ..]| client.clone()).collect()
     }
 
-    /// Those of some clients.
-    pub fn of(&self, clients: &BTreeSet<String>) -> Requests {
+    /// Returns only the requests of the given clients.
+    pub fn filter_by_clients(&self, clients: &BTreeSet<String>) -> Requests {
         Requests(self.0.iter().filter(|[client, ..]| clients.contains(client)).cloned().collect())
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -69,8 +68,8 @@ impl fmt::Display for Requests {
     }
 }
 
-/// A request that was answered well, made by a client.
-fn request(event: &Value) -> Option<[String; 4]> {
+/// Returns the columns for an audit event, if it records a successful request by a test client.
+fn successful_request(event: &Value) -> Option<[String; 4]> {
     let user = event["user"]["username"].as_str()?;
     let client = user.strip_prefix("system:serviceaccount:")?.strip_prefix(NAMESPACE)?.strip_prefix(':')?;
     let code = event["responseStatus"]["code"].as_u64()?;
@@ -81,7 +80,7 @@ fn request(event: &Value) -> Option<[String; 4]> {
     let verb = text(&event["verb"]);
     let object = &event["objectRef"];
     if object.is_null() {
-        return Some([client.to_owned(), String::new(), document(&text(&event["requestURI"])), verb]);
+        return Some([client.to_owned(), String::new(), normalize_path(&text(&event["requestURI"])), verb]);
     }
     let version = match text(&object["apiGroup"]).as_str() {
         "" => text(&object["apiVersion"]),
@@ -94,8 +93,8 @@ fn request(event: &Value) -> Option<[String; 4]> {
     Some([client.to_owned(), version, resource, verb])
 }
 
-/// The path of a document without its query; all documents of one kind are one.
-fn document(uri: &str) -> String {
+/// Normalizes a discovery or OpenAPI path: drops the query and replaces group and version with wildcards.
+fn normalize_path(uri: &str) -> String {
     let path = uri.split('?').next().unwrap_or_default();
     let mut segments = path.split('/').skip(1);
     match (segments.next(), segments.next(), segments.next()) {
@@ -118,27 +117,27 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_client_got_counts() {
+    fn only_successful_requests_of_test_clients_count() {
         let expected = ["helm", "v1", "pods/eviction", "create"].map(str::to_owned);
-        assert_eq!(request(&event("system:serviceaccount:clients:helm", 201)), Some(expected));
-        assert_eq!(request(&event("system:serviceaccount:clients:helm", 429)), None);
-        assert_eq!(request(&event("system:serviceaccount:kube-system:x", 201)), None);
-        assert_eq!(request(&event("system:admin", 201)), None);
+        assert_eq!(successful_request(&event("system:serviceaccount:clients:helm", 201)), Some(expected));
+        assert_eq!(successful_request(&event("system:serviceaccount:clients:helm", 429)), None);
+        assert_eq!(successful_request(&event("system:serviceaccount:kube-system:x", 201)), None);
+        assert_eq!(successful_request(&event("system:admin", 201)), None);
     }
 
     #[test]
-    fn the_text_is_read_as_it_was_written() {
-        let one = request(&event("system:serviceaccount:clients:helm", 200)).expect("counts");
-        let requests = Requests([one].into());
+    fn text_form_round_trips() {
+        let columns = successful_request(&event("system:serviceaccount:clients:helm", 200)).unwrap();
+        let requests = Requests([columns].into());
         assert_eq!(Requests::parse(&requests.to_string()), requests);
         assert!(requests.without(&requests).is_empty());
     }
 
     #[test]
-    fn documents_of_one_kind_are_one() {
-        assert_eq!(document("/openapi/v3/apis/apps/v1?hash=1"), "/openapi/v3/*");
-        assert_eq!(document("/apis/apps/v1"), "/apis/*/*");
-        assert_eq!(document("/api/v1"), "/api/*");
-        assert_eq!(document("/apis?x"), "/apis");
+    fn discovery_and_openapi_paths_are_normalized() {
+        assert_eq!(normalize_path("/openapi/v3/apis/apps/v1?hash=1"), "/openapi/v3/*");
+        assert_eq!(normalize_path("/apis/apps/v1"), "/apis/*/*");
+        assert_eq!(normalize_path("/api/v1"), "/api/*");
+        assert_eq!(normalize_path("/apis?x"), "/apis");
     }
 }

@@ -1,7 +1,7 @@
-//! One worker: `xebec agent` on a host of its own, with a containerd of its own.
+//! A worker of a test cluster: `xebec agent` on its own host, with its own containerd.
 //!
-//! Several on one machine share nothing: data directory, containerd's root, state and socket, and cgroup root all follow from
-//! the host's name.
+//! Workers on one machine share nothing: the data directory, containerd's root, state and socket, and the cgroup root
+//! are all derived from the host name.
 
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use super::Daemon;
-use crate::hosts::Plan;
+use crate::hosts::ClusterPlan;
 
-/// What nodes keep free. The disk of a machine that tests and builds may be fuller than a node's should be.
-pub const ROOM: &str = "nodefs.available<100Mi,nodefs.inodesFree<1%";
+/// Hard eviction thresholds for test nodes. They are low because the disk of a build machine may be fuller than a
+/// node's should be.
+pub const EVICTION_THRESHOLDS: &str = "nodefs.available<100Mi,nodefs.inodesFree<1%";
 
-/// Takes a host name, and has directories of its own in the places of those that drivers use. Then it becomes the rest of its arguments.
-const ISOLATE: &str = r#"set -e
+/// A script that sets the host name, mounts private directories over those that drivers use, and then executes its
+/// remaining arguments.
+const ISOLATE_SCRIPT: &str = r#"set -e
 name=$1 own=$2 kubelet=$3; shift 3
 echo "$name" > /proc/sys/kernel/hostname
 mkdir -p "$own/kubelet" "$own/cdi" "$kubelet" /run/cdi
@@ -29,41 +31,44 @@ XEBEC_KUBELET_DIR=$kubelet exec "$@"
 pub struct Worker(Daemon);
 
 impl Worker {
-    /// The `index`-th worker, not started.
-    pub fn new(plan: &Plan, index: u8) -> Worker {
+    /// Creates the `index`-th worker without starting it.
+    pub fn new(plan: &ClusterPlan, index: u8) -> Worker {
         Worker(Daemon::new(plan, plan.worker(index)))
     }
 
-    /// Where it looks for image archives.
+    /// Returns the directory from which the agent imports image archives.
     pub fn images(&self) -> PathBuf {
         self.directory().join("images")
     }
 
-    /// Where it looks for pods of its own.
+    /// Returns the directory of the static pod manifests.
     pub fn manifests(&self) -> PathBuf {
         self.directory().with_extension("manifests")
     }
 
-    /// It will have its own host name and mounts, so that `kubelet` is another directory for each. Its agent cannot be restarted then:
-    /// the next would not see what this one has mounted.
+    /// Gives the worker its own host name and mount namespace, so that `kubelet` is a different directory on each
+    /// worker. The agent cannot be restarted afterwards, because a new process would not see the mounts of the old one.
     pub(super) fn isolate(&mut self, kubelet: &Path) {
         let unshare =
-            ["unshare", "--mount", "--uts", "--propagation=slave", "sh", "-c", ISOLATE, "sh", &self.host.name];
+            ["unshare", "--mount", "--uts", "--propagation=slave", "sh", "-c", ISOLATE_SCRIPT, "sh", &self.host.name];
         let directories = [self.directory(), kubelet].map(|path| path.display().to_string());
         self.launcher = unshare.map(str::to_owned).into_iter().chain(directories).collect();
     }
 
-    /// Starts it. Without a token it must have joined before. Its images are in its folder: no registry is ever asked. What agents of an
-    /// earlier version do not know is in the environment, where they do not look. So are `settings`, which come before our own.
+    /// Starts the agent. `token` may be omitted only if the worker has joined before. Images come from its import
+    /// directory, never from a registry.
+    ///
+    /// Options that older agents do not support are passed as environment variables, which those agents ignore.
+    /// `extra_env` are passed the same way and override the variables set here.
     pub fn start(
         &mut self,
-        program: &Path,
+        binary: &Path,
         servers: &[String],
         token: Option<&str>,
-        settings: &[(&'static str, String)],
+        extra_env: &[(&'static str, String)],
     ) -> Result<()> {
         let resolv_conf = self.resolv_conf()?;
-        std::fs::create_dir_all(self.directory()).with_context(|| format!("make {}", self.directory().display()))?;
+        std::fs::create_dir_all(self.directory()).with_context(|| format!("create {}", self.directory().display()))?;
         let addresses: Vec<String> = self.host.addresses().map(|address| address.to_string()).collect();
         let flags = [
             ("--node-name", self.host.name.clone()),
@@ -73,19 +78,20 @@ impl Worker {
         ];
         let manifests = self.manifests().display().to_string();
         self.environment = vec![
-            ("XEBEC_EVICTION_HARD", ROOM.to_owned()),
+            ("XEBEC_EVICTION_HARD", EVICTION_THRESHOLDS.to_owned()),
             ("XEBEC_RESOLV_CONF", resolv_conf.display().to_string()),
             ("XEBEC_POD_MANIFEST_PATH", manifests),
         ];
         let without_registries = without_registries(self.directory())?;
         self.environment.extend(without_registries);
-        self.environment.extend(settings.iter().cloned());
+        self.environment.extend(extra_env.iter().cloned());
         let servers = servers.iter().flat_map(|server| ["--server".to_owned(), server.clone()]);
         let token = token.into_iter().flat_map(|token| ["--token".to_owned(), token.to_owned()]);
-        self.start_as(program, "agent", &flags, servers.chain(token).collect())
+        self.start_as(binary, "agent", &flags, servers.chain(token).collect())
     }
 
-    /// Names outside the cluster are resolved on the host itself, if a test has put somebody there, and never by the machine's resolvers.
+    /// Writes a resolv.conf that sends queries for external names to the host itself, where a test may run a DNS
+    /// server. The machine's resolvers are never used.
     fn resolv_conf(&self) -> Result<PathBuf> {
         let path = self.directory().with_extension("resolv.conf");
         let text = format!("nameserver {}\n", self.host.address);
@@ -94,7 +100,8 @@ impl Worker {
     }
 }
 
-/// The environment of a node that asks no registry for images. `directory` is its data directory.
+/// Returns the environment variables that keep a node from pulling from any registry. `directory` is the node's data
+/// directory.
 pub fn without_registries(directory: &Path) -> Result<[(&'static str, String); 3]> {
     let registries = directory.with_extension("registries.yaml");
     std::fs::write(&registries, "mirrors: {'*': {}}\n").with_context(|| format!("write {}", registries.display()))?;

@@ -1,4 +1,4 @@
-//! The cluster that the tests run on: three masters and two workers as they are released, gone afterwards.
+//! The temporary cluster for conformance tests: three masters and two workers, as released.
 
 use std::path::PathBuf;
 
@@ -6,49 +6,50 @@ use anyhow::Result;
 
 use super::images::images;
 use super::run::run;
-use super::{Outcome, Programs, TestSelection};
+use super::{Outcome, TestBinaries, TestSelection};
 use crate::artifacts::Artifacts;
 use crate::cluster::Cluster;
 use crate::images::Image;
 use crate::plans;
 
-/// Starts a cluster of this program, runs the tests on it, and ends it. `say` hears what happens.
-pub fn on_a_cluster(
-    programs: &Programs,
+/// Starts a cluster from the `xebec` binary, runs the selected tests on it, and stops it. Reports progress through
+/// `log`.
+pub fn run_on_new_cluster(
+    binaries: &TestBinaries,
     xebec: PathBuf,
-    wanted: &TestSelection,
-    say: &dyn Fn(&str),
+    selection: &TestSelection,
+    log: &dyn Fn(&str),
 ) -> Result<Vec<Outcome>> {
-    say("making images");
-    let mut cluster = prepared(xebec, images(programs)?)?;
-    if wanted.beyond {
+    log("building images");
+    let mut cluster = prepare_cluster(xebec, images(binaries)?)?;
+    if selection.beyond {
         cluster.isolate_workers();
     }
-    play(cluster, say, |cluster| run(programs, cluster, wanted))
+    start_and_run(cluster, log, |cluster| run(binaries, cluster, selection))
 }
 
-/// The same for any tests, whose pods need these images.
-pub(crate) fn with_a_cluster<T>(
+/// Like `run_on_new_cluster`, for any test whose pods need `images`.
+pub(crate) fn with_cluster<T>(
     xebec: PathBuf,
     images: Vec<Image>,
-    say: &dyn Fn(&str),
+    log: &dyn Fn(&str),
     test: impl FnOnce(&Cluster) -> Result<T>,
 ) -> Result<T> {
-    play(prepared(xebec, images)?, say, test)
+    start_and_run(prepare_cluster(xebec, images)?, log, test)
 }
 
-fn prepared(xebec: PathBuf, images: Vec<Image>) -> Result<Cluster> {
+fn prepare_cluster(xebec: PathBuf, images: Vec<Image>) -> Result<Cluster> {
     let mut cluster = Cluster::prepare(plans::conformance(), Artifacts { xebec, till: None })?;
-    cluster.offer(images);
+    cluster.preload_images(images);
     Ok(cluster)
 }
 
-fn play<T>(mut cluster: Cluster, say: &dyn Fn(&str), test: impl FnOnce(&Cluster) -> Result<T>) -> Result<T> {
-    say("starting three masters and two workers");
+fn start_and_run<T>(mut cluster: Cluster, log: &dyn Fn(&str), test: impl FnOnce(&Cluster) -> Result<T>) -> Result<T> {
+    log("starting three masters and two workers");
     let outcomes = cluster.add_all().and_then(|()| {
-        say("running the tests");
+        log("running the tests");
         test(&cluster)
     });
-    cluster.leave(say);
+    cluster.save_logs_and_stop(log);
     outcomes
 }

@@ -1,5 +1,6 @@
-//! The Gateway API's own tests, with the definitions of their release. They run on a worker: some Gateways have an address in the cluster
-//! alone. Sources and pins are in `integration-tests/gateway-conformance/`.
+//! Runs the Gateway API conformance tests with the CRDs of the same release. The tests run on a worker, because some
+//! Gateways have only a cluster-internal address. Sources and pinned versions are in
+//! `integration-tests/gateway-conformance/`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,43 +9,45 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::cluster::with_a_cluster;
+use super::cluster::with_cluster;
 use crate::artifacts::workspace;
+use crate::binaries::peers;
 use crate::clients::go;
 use crate::cluster::Cluster;
 use crate::command::run;
+pub use crate::compat::deprecated_conformance_gateways_aliases::*;
 use crate::images::{Image, Layer, image, read};
-use crate::{peers, wait};
+use crate::wait;
 
 const API: &str = "sigs.k8s.io/gateway-api";
 const TESTS: &str = "sigs.k8s.io/gateway-api/conformance";
-/// The server in most of the tests' pods.
+/// The server that most test pods run.
 const ECHO: &str = "echo-basic";
-/// The one that answers datagrams. No test begins before it is ready.
-const NAMES: &str = "coredns";
+/// The UDP server. No test starts before it is ready.
+const COREDNS: &str = "coredns";
 const CLASS: &str = "xebec";
-/// Longer than all of them take.
-const TIMEOUT: &str = "2h";
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Longer than the whole suite takes.
+const SUITE_TIMEOUT: &str = "2h";
+const GATEWAY_CLASS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The tests, and what they need.
+/// The test binary and its dependencies.
 #[derive(Clone, Debug)]
-pub struct Suite {
+pub struct GatewaySuite {
     tests: PathBuf,
-    /// What runs in pods, by the name that its images have in common.
+    /// The server binaries that pods run, each with the base name of its images.
     servers: [(&'static str, PathBuf); 2],
-    /// Where the definitions of the kinds are.
-    definitions: PathBuf,
-    /// The images that pods name.
+    /// The directory of the CRDs.
+    crd_dir: PathBuf,
+    /// The images that the test pods reference.
     images: BTreeSet<String>,
 }
 
-impl Suite {
-    /// Builds them.
-    pub fn build() -> Result<Suite> {
-        let (module, folder) = (workspace().join("integration-tests/gateway-conformance"), super::run::folder());
-        let bin = folder.join("bin");
-        std::fs::create_dir_all(&bin).with_context(|| format!("make {}", bin.display()))?;
+impl GatewaySuite {
+    /// Builds the test binary and the servers.
+    pub fn build() -> Result<GatewaySuite> {
+        let (module, dir) = (workspace().join("integration-tests/gateway-conformance"), super::run::dir());
+        let bin = dir.join("bin");
+        std::fs::create_dir_all(&bin).with_context(|| format!("create {}", bin.display()))?;
         let (go, tests, echo) = (go::compiler()?, bin.join("gateway.test"), bin.join(ECHO));
         go::compile_tests(&go, &module, "", &tests, ".")?;
         go::compile(&go, &module, "", &echo, &[&format!("{TESTS}/{ECHO}")])?;
@@ -53,82 +56,82 @@ impl Suite {
             let listed = run(&go, &["-C", &module, "list", "-mod=readonly", "-m", "-f", "{{.Dir}}", name])?;
             anyhow::Ok(PathBuf::from(listed.trim()))
         };
-        Ok(Suite {
+        Ok(GatewaySuite {
             tests,
-            servers: [(ECHO, echo), (NAMES, peers::coredns()?)],
-            definitions: source(API)?.join("config/crd/standard"),
+            servers: [(ECHO, echo), (COREDNS, peers::coredns()?)],
+            crd_dir: source(API)?.join("config/crd/standard"),
             images: images(&source(TESTS)?)?,
         })
     }
 
-    /// Starts a cluster of this program, runs the tests on it, or those whose names match one of these words, and ends it. What the tests say
-    /// goes to standard error.
-    pub fn on_a_cluster(&self, xebec: PathBuf, focus: &[String], say: &dyn Fn(&str)) -> Result<()> {
-        with_a_cluster(xebec, self.made()?, say, |cluster| {
-            self.define(cluster)?;
+    /// Starts a cluster from the `xebec` binary, runs the tests on it, and stops it. If `focus` is not empty, runs only
+    /// the tests whose names match one of its entries. Test output goes to standard error.
+    pub fn run_on_new_cluster(&self, xebec: PathBuf, focus: &[String], log: &dyn Fn(&str)) -> Result<()> {
+        with_cluster(xebec, self.build_images()?, log, |cluster| {
+            self.install_crds(cluster)?;
             self.run(cluster, focus)
         })
     }
 
-    fn made(&self) -> Result<Vec<Image>> {
-        let mut made = Vec::new();
-        for (server, program) in &self.servers {
+    fn build_images(&self) -> Result<Vec<Image>> {
+        let mut build_images = Vec::new();
+        for (server, binary) in &self.servers {
             let mut layer = Layer::new();
-            layer.file(server, &read(program)?, 0o755)?;
+            layer.file(server, &read(binary)?, 0o755)?;
             let (layer, entrypoint) = (layer.finish()?, format!("/{server}"));
             let named = self.images.iter().filter(|name| server_of(name) == Some(*server));
-            made.extend(named.map(|name| image(name, layer.clone(), &[entrypoint.as_str()], &[])));
+            build_images.extend(named.map(|name| image(name, layer.clone(), &[entrypoint.as_str()], &[])));
         }
-        Ok(made)
+        Ok(build_images)
     }
 
-    fn define(&self, cluster: &Cluster) -> Result<()> {
+    fn install_crds(&self, cluster: &Cluster) -> Result<()> {
         let client = cluster.client();
-        for definition in files(&self.definitions)? {
-            client.run(&["apply", "-f", &definition.display().to_string()])?;
+        for crd in yaml_files(&self.crd_dir)? {
+            client.run(&["apply", "-f", &crd.display().to_string()])?;
         }
-        wait::until("the class to say what it can do", PATIENCE, || {
+        wait::until("the GatewayClass to report its supported features", GATEWAY_CLASS_TIMEOUT, || {
             let class = client.get(&["gatewayclasses", CLASS])?;
-            ensure!(class["status"]["supportedFeatures"].is_array(), "its status is {}", class["status"]);
+            ensure!(class["status"]["supportedFeatures"].is_array(), "the GatewayClass status is {}", class["status"]);
             Ok(())
         })
     }
 
     fn run(&self, cluster: &Cluster, focus: &[String]) -> Result<()> {
-        let worker = cluster.workers.first().context("there is no worker")?;
+        let worker = cluster.workers.first().context("the cluster has no worker")?;
         let mut command = Command::new("nsenter");
         command.arg(format!("--net={}", worker.host.namespace_path().display())).arg("--").arg(&self.tests);
-        command.args(["-test.v", &format!("-test.timeout={TIMEOUT}"), &format!("-gateway-class={CLASS}")]);
+        command.args(["-test.v", &format!("-test.timeout={SUITE_TIMEOUT}"), &format!("-gateway-class={CLASS}")]);
         if !focus.is_empty() {
             command.arg(format!("-test.run=/({})", focus.join("|")));
         }
         command.env("KUBECONFIG", cluster.kubeconfig()).stdin(Stdio::null()).stdout(std::io::stderr());
         let status = command.status().context("start the tests")?;
-        ensure!(status.success(), "not all tests passed; above, their lines begin with `--- FAIL`");
+        ensure!(status.success(), "some tests failed; look for `--- FAIL` in the output above");
         Ok(())
     }
 }
 
-/// Which server an image is for, by the last part of its name.
+/// Returns the server that an image runs, based on the last part of the image name.
 fn server_of(image: &str) -> Option<&'static str> {
     let name = image.rsplit('/').next()?.split(':').next()?;
-    [ECHO, NAMES].into_iter().find(|server| *server == name)
+    [ECHO, COREDNS].into_iter().find(|server| *server == name)
 }
 
-/// What the manifests of the tests name.
+/// Returns the images that the test manifests reference.
 fn images(tests: &Path) -> Result<BTreeSet<String>> {
     let mut images = BTreeSet::new();
-    for folder in ["base", "tests"] {
-        for manifest in files(&tests.join(folder))? {
+    for dir in ["base", "tests"] {
+        for manifest in yaml_files(&tests.join(dir))? {
             let text = std::fs::read_to_string(&manifest).with_context(|| format!("read {}", manifest.display()))?;
             images.extend(images_in(&text)?);
         }
     }
-    ensure!(!images.is_empty(), "no test names an image");
+    ensure!(!images.is_empty(), "no test manifest references an image");
     Ok(images)
 }
 
-/// One that is not made here would hold up all tests.
+/// Returns the images in a manifest. Fails on an image that is not built here, because it would block all tests.
 fn images_in(manifest: &str) -> Result<Vec<String>> {
     let lines = manifest.lines().map(|line| line.trim().trim_start_matches("- "));
     let named = lines.filter_map(|line| line.strip_prefix("image: "));
@@ -136,9 +139,9 @@ fn images_in(manifest: &str) -> Result<Vec<String>> {
     named.map(|name| known(name).map(|_| name.to_owned())).collect()
 }
 
-/// The manifests of a folder, in order.
-fn files(folder: &Path) -> Result<BTreeSet<PathBuf>> {
-    let entries = std::fs::read_dir(folder).with_context(|| format!("read {}", folder.display()))?;
+/// Returns the YAML files in a directory, sorted.
+fn yaml_files(dir: &Path) -> Result<BTreeSet<PathBuf>> {
+    let entries = std::fs::read_dir(dir).with_context(|| format!("read {}", dir.display()))?;
     let paths = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<PathBuf>>>()?;
     Ok(paths.into_iter().filter(|path| path.extension().is_some_and(|kind| kind == "yaml")).collect())
 }
@@ -148,12 +151,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_image_that_a_manifest_names_has_its_server() {
+    fn every_image_in_a_manifest_must_have_a_known_server() {
         let manifest =
             "containers:\n- image: registry.k8s.io/coredns/coredns:v1\n- name: a\n  image: a/echo-basic:v2\n";
         let found = images_in(manifest).expect("known images");
-        assert_eq!(found.iter().map(|name| server_of(name)).collect::<Vec<_>>(), [Some(NAMES), Some(ECHO)]);
-        let unknown = images_in("image: example.com/other:v1").expect_err("an image that nobody makes");
+        assert_eq!(found.iter().map(|name| server_of(name)).collect::<Vec<_>>(), [Some(COREDNS), Some(ECHO)]);
+        let unknown = images_in("image: example.com/other:v1").expect_err("no server is built for this image");
         assert!(unknown.to_string().contains("example.com/other:v1"));
     }
 }

@@ -1,23 +1,25 @@
-//! Kubernetes' conformance tests on a whole cluster. They are their authors': their program, and those that run in its pods, are built from
-//! the published module, and know the cluster as any user does.
+//! Runs the Kubernetes conformance tests against a full cluster. The test binary and the binaries in its pods are built
+//! from the published upstream module, and access the cluster like any user.
 //!
 //! ```text
-//! programs ─► images that the tests ask for ─► cluster ─► the tests, several at a time ─► outcomes ─► table, which only gets better
+//! binaries ─► test images ─► cluster ─► tests, in parallel ─► outcomes ─► results table (never regresses)
 //! ```
 //!
-//! The Gateway API has tests of its own, which run on the same cluster ([`mod@gateways`]).
+//! The Gateway API has its own conformance tests, which run on the same cluster ([`mod@gateways`]).
 
+mod binaries;
 mod cluster;
 pub mod gateways;
 mod images;
 mod outcomes;
-mod programs;
 mod run;
 mod table;
 
-pub use cluster::on_a_cluster;
-pub(crate) use cluster::with_a_cluster;
+pub use binaries::TestBinaries;
+pub use cluster::run_on_new_cluster;
+pub(crate) use cluster::with_cluster;
 pub use outcomes::{Outcome, SpecState};
-pub use programs::Programs;
-pub use run::{TestSelection, exactly};
+pub use run::{TestSelection, exact_name_regex};
 pub use table::{Table, TableChanges};
+
+pub use crate::compat::deprecated_conformance_aliases::*;

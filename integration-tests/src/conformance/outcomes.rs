@@ -1,46 +1,42 @@
-//! What came of the tests, read off the report of what ran them.
+//! Parses test outcomes from Ginkgo's JSON report.
 
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
-/// The end of a name says only that the test is one of these.
-const LABEL: &str = " [Conformance]";
-/// Longer reasons are cut.
-const LONGEST: usize = 160;
+/// The suffix that marks a conformance test. It is stripped from test names.
+const CONFORMANCE_SUFFIX: &str = " [Conformance]";
+/// Longer failure reasons are truncated to this many characters.
+const MAX_REASON_CHARS: usize = 160;
 
-/// How a test ended.
+/// The result of a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpecState {
-    /// It passed.
     Passed,
-    /// It did not.
     Failed,
-    /// It looked at the cluster and left.
+    /// The test inspected the cluster and skipped itself.
     Skipped,
 }
 
-/// What came of one test.
+/// The outcome of one test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Its name, as Kubernetes has it.
+    /// The upstream test name.
     pub name: String,
-    /// How it ended.
     pub state: SpecState,
-    /// How long it took.
     pub seconds: u64,
-    /// The first line of why it did not pass.
+    /// The first line of the failure or skip reason.
     pub reason: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Suite {
-    spec_reports: Option<Vec<Spec>>,
+struct SuiteReport {
+    spec_reports: Option<Vec<SpecReport>>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Spec {
+struct SpecReport {
     container_hierarchy_texts: Option<Vec<String>>,
     leaf_node_type: String,
     leaf_node_text: String,
@@ -58,14 +54,14 @@ struct Failure {
     message: String,
 }
 
-impl Spec {
+impl SpecReport {
     fn reason(&self) -> String {
         let message = self.failure.as_ref().map(|failure| failure.message.as_str()).unwrap_or_default();
         let line = message.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
-        line.replace('\t', " ").chars().take(LONGEST).collect()
+        line.replace('\t', " ").chars().take(MAX_REASON_CHARS).collect()
     }
 
-    /// `None` for what was not to run.
+    /// Returns `None` for a spec that was not selected to run.
     fn outcome(&self) -> Option<Outcome> {
         let reason = self.reason();
         let state = match self.state.as_str() {
@@ -77,20 +73,20 @@ impl Spec {
         };
         let texts = self.container_hierarchy_texts.iter().flatten().chain([&self.leaf_node_text]);
         let name = texts.map(String::as_str).collect::<Vec<_>>().join(" ");
-        let name = name.strip_suffix(LABEL).unwrap_or(&name).to_owned();
+        let name = name.strip_suffix(CONFORMANCE_SUFFIX).unwrap_or(&name).to_owned();
         Some(Outcome { name, state, seconds: self.run_time / 1_000_000_000, reason })
     }
 }
 
-/// Reads ginkgo's report. What failed before the first test is an error.
+/// Parses Ginkgo's report. A failure before the first test is returned as an error.
 pub(super) fn read(report: &[u8]) -> Result<Vec<Outcome>> {
-    let suites: Vec<Suite> = serde_json::from_slice(report).context("read the report")?;
-    let specs: Vec<Spec> = suites.into_iter().flat_map(|suite| suite.spec_reports).flatten().collect();
-    let is_test = |spec: &&Spec| spec.leaf_node_type == "It";
-    let outcomes: Vec<Outcome> = specs.iter().filter(is_test).filter_map(Spec::outcome).collect();
-    let broken = specs.iter().filter(|spec| !is_test(spec)).find(|spec| spec.state == "failed");
-    match broken {
-        Some(spec) if outcomes.is_empty() => bail!("the tests did not begin: {}", spec.reason()),
+    let suites: Vec<SuiteReport> = serde_json::from_slice(report).context("parse the Ginkgo report")?;
+    let specs: Vec<SpecReport> = suites.into_iter().flat_map(|suite| suite.spec_reports).flatten().collect();
+    let is_test = |spec: &&SpecReport| spec.leaf_node_type == "It";
+    let outcomes: Vec<Outcome> = specs.iter().filter(is_test).filter_map(SpecReport::outcome).collect();
+    let failed_setup = specs.iter().filter(|spec| !is_test(spec)).find(|spec| spec.state == "failed");
+    match failed_setup {
+        Some(spec) if outcomes.is_empty() => bail!("suite setup failed: {}", spec.reason()),
         _ => Ok(outcomes),
     }
 }
@@ -113,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ran_is_told_with_the_first_line_of_why() {
+    fn executed_specs_are_reported_with_first_line_of_reason() {
         let read = outcomes(vec![
             spec("SynchronizedBeforeSuite", "", "passed", ""),
             spec("It", "should run [Conformance]", "passed", ""),
@@ -132,12 +128,12 @@ mod tests {
             outcome("should end", SpecState::Failed, "waited: too long"),
             outcome("should rest", SpecState::Skipped, "no such node"),
         ];
-        assert_eq!(read.expect("a report"), expected);
+        assert_eq!(read.unwrap(), expected);
     }
 
     #[test]
-    fn a_cluster_that_is_not_ready_is_said() {
+    fn suite_setup_failure_is_an_error() {
         let read = outcomes(vec![spec("SynchronizedBeforeSuite", "", "failed", "no node is ready")]);
-        assert_eq!(read.unwrap_err().to_string(), "the tests did not begin: no node is ready");
+        assert_eq!(read.unwrap_err().to_string(), "suite setup failed: no node is ready");
     }
 }

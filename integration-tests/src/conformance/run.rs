@@ -1,78 +1,78 @@
-//! Running them against a cluster.
+//! Runs the conformance tests against a cluster with Ginkgo.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Programs;
+use super::TestBinaries;
 use super::outcomes::{self, Outcome};
 use crate::artifacts::workspace;
 use crate::cluster::Cluster;
 use crate::wait;
 
-/// Longer than all of them take, one after the other.
-const TIMEOUT: &str = "6h";
+/// Longer than the whole suite takes when run serially.
+const SUITE_TIMEOUT: &str = "6h";
 
-/// Which tests, and how.
+/// Selects the tests to run and their parallelism.
 #[derive(Clone, Debug)]
 pub struct TestSelection {
-    /// Regular expressions, one of which a test's name must match; none: all tests.
+    /// Regular expressions, of which a test name must match at least one. If empty, all tests match.
     pub focus: Vec<String>,
-    /// And none of these.
+    /// Regular expressions that a test name must not match.
     pub skip: Vec<String>,
-    /// Those that conformance does not ask for, instead of those that it does.
+    /// Whether to run the e2e tests that are not part of conformance, instead of those that are.
     pub beyond: bool,
-    /// How many at a time. Those that need the cluster for themselves come last, one after the other.
+    /// The number of parallel processes. Tests that need exclusive use of the cluster run last, serially.
     pub procs: u8,
 }
 
-/// What matches a test by its full name, as it stands in the table, and no other.
-pub fn exactly(name: &str) -> String {
-    format!("{}( \\[Conformance\\])?$", quoted(name))
+/// Returns a regular expression that matches only the test with this full name, as listed in the results table.
+pub fn exact_name_regex(name: &str) -> String {
+    format!("{}( \\[Conformance\\])?$", escape_regex(name))
 }
 
-/// A text as an expression that matches it alone.
-fn quoted(text: &str) -> String {
+/// Escapes the regular expression metacharacters in `text`.
+fn escape_regex(text: &str) -> String {
     let is_special = |c: char| r"\.+*?()|[]{}^$".contains(c);
     text.chars().flat_map(|c| is_special(c).then_some('\\').into_iter().chain([c])).collect()
 }
 
-/// Where everything of these tests lies.
-pub(super) fn folder() -> PathBuf {
+/// Returns the working directory of the conformance tests.
+pub(super) fn dir() -> PathBuf {
     workspace().join("target/conformance")
 }
 
-/// Runs the tests as the cluster's administrator. What they say goes to standard error.
-pub(super) fn run(programs: &Programs, cluster: &Cluster, wanted: &TestSelection) -> Result<Vec<Outcome>> {
-    let folder = folder();
-    let report = folder.join("report.json");
+/// Runs the tests as the cluster administrator. Test output goes to standard error.
+pub(super) fn run(binaries: &TestBinaries, cluster: &Cluster, selection: &TestSelection) -> Result<Vec<Outcome>> {
+    let dir = dir();
+    let report = dir.join("report.json");
     if report.exists() {
         std::fs::remove_file(&report).with_context(|| format!("remove {}", report.display()))?;
     }
-    let mut command = Command::new(programs.path("ginkgo"));
-    let label = if wanted.beyond { "!Conformance" } else { "Conformance" };
+    let mut command = Command::new(binaries.path("ginkgo"));
+    let label = if selection.beyond { "!Conformance" } else { "Conformance" };
     command.args(["--no-color", "--json-report=report.json"]).arg(format!("--label-filter={label}"));
-    // Else nobody learns why one of their processes has died.
+    // Otherwise Ginkgo hides the output that explains why a test process died.
     command.arg("--output-interceptor-mode=none");
-    command.arg(format!("--timeout={TIMEOUT}")).arg(format!("--procs={}", wanted.procs));
-    command.arg(format!("--output-dir={}", folder.display()));
-    command.args(wanted.focus.iter().map(|word| format!("--focus={word}")));
-    command.args(wanted.skip.iter().map(|word| format!("--skip={word}")));
-    command.arg(programs.path("e2e.test")).arg("--").args(["--provider=skeleton", "--disable-log-dump"]);
-    command.arg(format!("--e2e-output-dir={}", folder.display()));
+    command.arg(format!("--timeout={SUITE_TIMEOUT}")).arg(format!("--procs={}", selection.procs));
+    command.arg(format!("--output-dir={}", dir.display()));
+    command.args(selection.focus.iter().map(|word| format!("--focus={word}")));
+    command.args(selection.skip.iter().map(|word| format!("--skip={word}")));
+    command.arg(binaries.path("e2e.test")).arg("--").args(["--provider=skeleton", "--disable-log-dump"]);
+    command.arg(format!("--e2e-output-dir={}", dir.display()));
     command.arg(format!("--kubeconfig={}", cluster.kubeconfig().display()));
-    command.arg(format!("--kubectl-path={}", programs.path("kubectl").display()));
-    command.args(wanted.beyond.then(|| format!("--num-nodes={}", cluster.workers.len())));
+    command.arg(format!("--kubectl-path={}", binaries.path("kubectl").display()));
+    command.args(selection.beyond.then(|| format!("--num-nodes={}", cluster.workers.len())));
     command.args(cluster.kubelet_directory().map(|kubelet| format!("--kubelet-root-dir={}", kubelet.display())));
-    // It fails when a test does, which the report says better. It gets Ctrl-C as we do, and ends by itself.
+    // Ginkgo fails if a test fails, but the report has the details. It also receives Ctrl-C and exits on its own.
     let status = command.stdin(Stdio::null()).stdout(std::io::stderr()).status().context("start the tests")?;
     if wait::is_interrupted() {
         bail!("interrupted");
     }
-    let bytes = std::fs::read(&report).with_context(|| format!("the tests left no report in {}", report.display()))?;
+    let bytes = std::fs::read(&report).with_context(|| format!("the tests wrote no report to {}", report.display()))?;
     let outcomes = outcomes::read(&bytes)?;
-    ensure!(status.success() || !outcomes.is_empty(), "a process of the tests has died; its last words are above");
+    ensure!(status.success() || !outcomes.is_empty(), "a test process died; see its output above");
     Ok(outcomes)
 }
 
@@ -81,8 +81,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_taken_literally() {
-        let exactly = exactly("[sig-a] B should (not) c.d");
-        assert_eq!(exactly, r"\[sig-a\] B should \(not\) c\.d( \[Conformance\])?$");
+    fn exact_name_regex_escapes_metacharacters() {
+        let exact_name_regex = exact_name_regex("[sig-a] B should (not) c.d");
+        assert_eq!(exact_name_regex, r"\[sig-a\] B should \(not\) c\.d( \[Conformance\])?$");
     }
 }

@@ -1,6 +1,8 @@
-//! The table of today: a line for each test, with how it ended, its time and the first line of why it did not pass.
+//! The table of current results: one line per test, with its state, its duration and the first line of the failure or
+//! skip reason.
 //!
-//! It only gets better: a test that passed keeps its line, so that it is missed until it passes again.
+//! The table never regresses. A test that has passed keeps its line, so every run reports it as a regression until it
+//! passes again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,21 +11,21 @@ use anyhow::{Context, Result};
 
 use super::{Outcome, SpecState};
 
-/// All that is known, by name.
+/// The recorded outcomes, by test name.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Table(BTreeMap<String, Outcome>);
 
-/// What a run changed.
+/// The differences between a run and the table.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TableChanges {
-    /// Passed for the first time.
+    /// Tests that passed for the first time.
     pub better: Vec<String>,
-    /// Passed before, and did not now; with the reason.
+    /// Tests that passed before but not in this run, with the reason.
     pub worse: Vec<(String, String)>,
 }
 
 impl Table {
-    /// Reads the table; one that is not there yet is empty.
+    /// Reads the table. A missing file is an empty table.
     pub fn read(path: &Path) -> Result<Table> {
         if !path.exists() {
             return Ok(Table::default());
@@ -33,49 +35,50 @@ impl Table {
     }
 
     fn parse(text: &str) -> Result<Table> {
-        let rows = text.lines().map(|line| parse(line).with_context(|| format!("no row of a test: {line}")));
+        let rows = text.lines().map(|line| parse(line).with_context(|| format!("invalid table row: {line}")));
         rows.map(|row| row.map(|row| (row.name.clone(), row))).collect::<Result<_>>().map(Table)
     }
 
-    /// Writes it.
     pub fn write(&self, path: &Path) -> Result<()> {
         std::fs::write(path, self.text()).with_context(|| format!("write {}", path.display()))
     }
 
     fn text(&self) -> String {
         let line = |row: &Outcome| {
-            format!("{}\t{}\t{}\t{}", row.name, word(row.state), row.seconds, row.reason).trim_end().to_owned() + "\n"
+            format!("{}\t{}\t{}\t{}", row.name, state_name(row.state), row.seconds, row.reason).trim_end().to_owned()
+                + "\n"
         };
         self.0.values().map(line).collect()
     }
 
-    /// How many tests ended so.
+    /// Returns the number of tests in `state`.
     pub fn count(&self, state: SpecState) -> usize {
         self.0.values().filter(|row| row.state == state).count()
     }
 
-    /// Takes in what a run showed. Who goes on passing keeps the old line: its time is nothing new.
-    pub fn take(&mut self, outcomes: &[Outcome]) -> TableChanges {
-        let mut taken = TableChanges::default();
+    /// Merges the outcomes of a run. A test that still passes keeps its old line, so that durations alone do not change
+    /// the table.
+    pub fn merge(&mut self, outcomes: &[Outcome]) -> TableChanges {
+        let mut changes = TableChanges::default();
         for outcome in outcomes {
             let passes = outcome.state == SpecState::Passed;
             let passed = self.0.get(&outcome.name).is_some_and(|before| before.state == SpecState::Passed);
             match (passed, passes) {
                 (true, true) => continue,
                 (true, false) => {
-                    taken.worse.push((outcome.name.clone(), outcome.reason.clone()));
+                    changes.worse.push((outcome.name.clone(), outcome.reason.clone()));
                     continue;
                 }
-                (false, true) => taken.better.push(outcome.name.clone()),
+                (false, true) => changes.better.push(outcome.name.clone()),
                 (false, false) => {}
             }
             self.0.insert(outcome.name.clone(), outcome.clone());
         }
-        taken
+        changes
     }
 }
 
-fn word(state: SpecState) -> &'static str {
+fn state_name(state: SpecState) -> &'static str {
     match state {
         SpecState::Passed => "passed",
         SpecState::Failed => "failed",
@@ -87,8 +90,9 @@ fn parse(line: &str) -> Option<Outcome> {
     let mut columns = line.split('\t');
     let name = columns.next()?.to_owned();
     let state = columns.next()?;
-    let state =
-        [SpecState::Passed, SpecState::Failed, SpecState::Skipped].into_iter().find(|one| word(*one) == state)?;
+    let state = [SpecState::Passed, SpecState::Failed, SpecState::Skipped]
+        .into_iter()
+        .find(|candidate| state_name(*candidate) == state)?;
     let seconds = columns.next()?.parse().ok()?;
     Some(Outcome { name, state, seconds, reason: columns.next().unwrap_or_default().to_owned() })
 }
@@ -102,30 +106,30 @@ mod tests {
     }
 
     #[test]
-    fn what_passed_is_missed_until_it_passes_again() {
+    fn regression_is_reported_until_test_passes_again() {
         let mut table = Table::default();
         let first = [
             outcome("b", SpecState::Passed, 3, ""),
             outcome("a", SpecState::Failed, 4, "why"),
             outcome("c", SpecState::Skipped, 0, "no node"),
         ];
-        assert_eq!(table.take(&first).better, ["b"]);
+        assert_eq!(table.merge(&first).better, ["b"]);
         let text = "a\tfailed\t4\twhy\nb\tpassed\t3\nc\tskipped\t0\tno node\n";
         assert_eq!(table.text(), text);
-        assert_eq!(Table::parse(text).expect("a table"), table);
+        assert_eq!(Table::parse(text).unwrap(), table);
 
         for _ in 0..2 {
-            let taken = table.take(&[outcome("b", SpecState::Failed, 9, "late")]);
-            assert_eq!(taken.worse, [("b".to_owned(), "late".to_owned())]);
+            let changes = table.merge(&[outcome("b", SpecState::Failed, 9, "late")]);
+            assert_eq!(changes.worse, [("b".to_owned(), "late".to_owned())]);
         }
         assert_eq!(table.text(), text);
-        assert_eq!(table.take(&[outcome("b", SpecState::Passed, 9, "")]), TableChanges::default());
-        assert_eq!(table.take(&[outcome("a", SpecState::Passed, 9, "")]).better, ["a"]);
+        assert_eq!(table.merge(&[outcome("b", SpecState::Passed, 9, "")]), TableChanges::default());
+        assert_eq!(table.merge(&[outcome("a", SpecState::Passed, 9, "")]).better, ["a"]);
         assert_eq!((table.count(SpecState::Passed), table.count(SpecState::Failed)), (2, 0));
     }
 
     #[test]
-    fn what_is_no_row_is_named() {
+    fn parse_error_quotes_invalid_row() {
         assert!(Table::parse("a\tperhaps\t1\n").unwrap_err().to_string().contains("perhaps"));
     }
 }

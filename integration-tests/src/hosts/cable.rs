@@ -1,9 +1,9 @@
-//! A host's cable: pulled out and plugged in again at the bridge, which the host cannot tell from a dead switch.
+//! A host's virtual network cable. It is unplugged at the bridge, which looks like a dead switch to the host.
 
 use anyhow::Result;
 
-use super::{Host, Plan};
-use crate::command::words;
+use super::{ClusterPlan, Host};
+use crate::command::run_line;
 
 /// One host's connection to the bridge.
 #[derive(Clone, Debug)]
@@ -13,18 +13,17 @@ pub struct Cable {
 }
 
 impl Cable {
-    /// The cable of `host`.
-    pub fn of(plan: &Plan, host: &Host) -> Cable {
+    pub fn of(plan: &ClusterPlan, host: &Host) -> Cable {
         Cable { bridge: plan.bridge_namespace(), port: host.name.clone() }
     }
 
-    /// From now on no packet comes or goes.
-    pub fn pull(&self) -> Result<()> {
-        words(&format!("ip -n {} link set {} nomaster", self.bridge, self.port)).map(drop)
+    /// Disconnects the host, so that it can neither send nor receive packets.
+    pub fn unplug(&self) -> Result<()> {
+        run_line(&format!("ip -n {} link set {} nomaster", self.bridge, self.port)).map(drop)
     }
 
-    /// As it was.
+    /// Reconnects the host.
     pub fn plug(&self) -> Result<()> {
-        words(&format!("ip -n {} link set {} master br0", self.bridge, self.port)).map(drop)
+        run_line(&format!("ip -n {} link set {} master br0", self.bridge, self.port)).map(drop)
     }
 }

@@ -1,4 +1,5 @@
-//! Images as one tar file that is both an OCI image layout and what `docker load` reads, as current tools write it.
+//! Writes images to a tar archive that is both an OCI image layout and valid input for `docker load`, as current tools
+//! do.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -11,22 +12,21 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tar::{Builder, Header};
 
-/// An image of one layer.
+/// An image with a single layer.
 #[derive(Clone)]
 pub struct Image {
-    /// Its full name with tag.
+    /// The full name, including the tag.
     pub name: String,
-    /// An uncompressed tar.
+    /// An uncompressed tar archive.
     pub layer: Blob,
-    /// What always runs.
     pub entrypoint: Vec<String>,
-    /// Its arguments, unless the pod names others.
+    /// The default arguments, which a pod can override.
     pub command: Vec<String>,
-    /// As whom, unless the pod says; root if it is empty.
+    /// The default user, which a pod can override. Empty means root.
     pub user: String,
 }
 
-/// Bytes that are named by their digest. A clone shares them.
+/// Content-addressed bytes. Clones share the data.
 #[derive(Clone, Debug)]
 pub struct Blob {
     bytes: Arc<[u8]>,
@@ -34,17 +34,16 @@ pub struct Blob {
 }
 
 impl Blob {
-    /// Of these bytes.
     pub fn new(bytes: Vec<u8>) -> Blob {
         let digest: String = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
         Blob { bytes: bytes.into(), digest: digest.into() }
     }
 
-    fn of(value: &Value) -> Result<Blob> {
+    fn from_json(value: &Value) -> Result<Blob> {
         encode(value).map(Blob::new)
     }
 
-    /// The digest, as images name it.
+    /// Returns the digest in the form `sha256:…`.
     pub fn digest(&self) -> String {
         format!("sha256:{}", self.digest)
     }
@@ -59,9 +58,9 @@ impl Blob {
 }
 
 impl Image {
-    /// Writes an archive of it into `folder`, complete or not at all: an agent may be looking.
-    pub fn save(&self, folder: &Path) -> Result<PathBuf> {
-        save(std::slice::from_ref(self), folder, &self.name.replace(['/', ':'], "-"))
+    /// Writes an archive of the image into `dir` atomically, because an agent may be watching the directory.
+    pub fn save(&self, dir: &Path) -> Result<PathBuf> {
+        save(std::slice::from_ref(self), dir, &self.name.replace(['/', ':'], "-"))
     }
 
     fn config(&self) -> Value {
@@ -100,22 +99,22 @@ impl Image {
     }
 }
 
-/// Writes an archive of all these images, `stem`.tar, into `folder`, complete or not at all.
-pub fn save(images: &[Image], folder: &Path, stem: &str) -> Result<PathBuf> {
-    std::fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
-    let (partial, path) = (folder.join(format!(".{stem}.partial")), folder.join(format!("{stem}.tar")));
+/// Atomically writes an archive of all images into `dir`, named `stem`.tar.
+pub fn save(images: &[Image], dir: &Path, stem: &str) -> Result<PathBuf> {
+    std::fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
+    let (partial, path) = (dir.join(format!(".{stem}.partial")), dir.join(format!("{stem}.tar")));
     let file = File::create(&partial).with_context(|| format!("write {}", partial.display()))?;
     write(images, file).with_context(|| format!("write {}", partial.display()))?;
     std::fs::rename(&partial, &path).with_context(|| format!("rename to {}", path.display()))?;
     Ok(path)
 }
 
-/// Blobs that several images have are written once.
-fn write<W: Write>(images: &[Image], into: W) -> Result<W> {
+/// Writes the archive. Blobs that several images share are written once.
+fn write<W: Write>(images: &[Image], writer: W) -> Result<W> {
     let (mut entries, mut docker_entries, mut blobs) = (Vec::new(), Vec::new(), Vec::new());
     for image in images {
-        let config = Blob::of(&image.config())?;
-        let manifest = Blob::of(&image.manifest(&config))?;
+        let config = Blob::from_json(&image.config())?;
+        let manifest = Blob::from_json(&image.manifest(&config))?;
         entries.push(image.entry(&manifest));
         docker_entries.push(image.docker_entry(&config));
         blobs.extend([config, manifest, image.layer.clone()]);
@@ -123,7 +122,7 @@ fn write<W: Write>(images: &[Image], into: W) -> Result<W> {
     let index = json!({
         "schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": entries,
     });
-    let mut tar = Builder::new(into);
+    let mut tar = Builder::new(writer);
     add(&mut tar, "oci-layout", br#"{"imageLayoutVersion":"1.0.0"}"#)?;
     add(&mut tar, "index.json", &encode(&index)?)?;
     add(&mut tar, "manifest.json", &encode(&json!(docker_entries))?)?;
@@ -138,7 +137,7 @@ fn encode(value: &Value) -> Result<Vec<u8>> {
     serde_json::to_vec(value).context("encode JSON")
 }
 
-/// As Go, and so OCI, calls this machine.
+/// Returns this machine's architecture as Go and OCI name it.
 pub fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -165,18 +164,18 @@ mod tests {
     }
 
     fn archive(images: &[Image]) -> Vec<u8> {
-        write(images, Vec::new()).expect("made in memory")
+        write(images, Vec::new()).expect("write the archive to memory")
     }
 
     fn entries(archive: &[u8]) -> Vec<(String, Vec<u8>)> {
         let mut tar = tar::Archive::new(archive);
         let read = |entry: std::io::Result<tar::Entry<'_, &[u8]>>| {
-            let mut entry = entry.expect("an entry");
-            let (path, mut bytes) = (entry.path().expect("a path").display().to_string(), Vec::new());
-            std::io::Read::read_to_end(&mut entry, &mut bytes).expect("from memory");
+            let mut entry = entry.unwrap();
+            let (path, mut bytes) = (entry.path().unwrap().display().to_string(), Vec::new());
+            std::io::Read::read_to_end(&mut entry, &mut bytes).expect("read the entry");
             (path, bytes)
         };
-        tar.entries().expect("an archive").map(read).collect()
+        tar.entries().unwrap().map(read).collect()
     }
 
     #[test]
@@ -189,20 +188,20 @@ mod tests {
     }
 
     #[test]
-    fn both_kinds_of_reader_find_every_image_and_a_layer_is_there_once() {
+    fn oci_and_docker_indexes_list_every_image_and_blobs_are_deduplicated() {
         let entries = entries(&archive(&[image("localhost/a:1"), image("localhost/b:1")]));
         let json = |name: &str| -> Value {
-            let (_, bytes) = entries.iter().find(|(path, _)| path == name).expect("an entry");
-            serde_json::from_slice(bytes).expect("JSON")
+            let (_, bytes) = entries.iter().find(|(path, _)| path == name).unwrap();
+            serde_json::from_slice(bytes).unwrap()
         };
         assert_eq!(json("index.json")["manifests"].as_array().map(Vec::len), Some(2));
         assert_eq!(json("manifest.json")[1]["RepoTags"][0], "localhost/b:1");
-        // Both run the same, so only their names differ.
+        // Both images have the same layer and config; only their names differ.
         assert_eq!(entries.iter().filter(|(path, _)| path.starts_with("blobs/")).count(), 3);
     }
 
     #[test]
-    fn the_same_content_makes_the_same_archive() {
+    fn archive_is_reproducible() {
         assert_eq!(archive(&[image("localhost/a:1")]), archive(&[image("localhost/a:1")]));
     }
 }

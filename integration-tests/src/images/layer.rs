@@ -1,4 +1,5 @@
-//! One layer: a tar whose bytes depend on its content alone (no times, no owners), so the same content has the same digest.
+//! Builds a reproducible image layer: a tar archive without timestamps or owners, so that the same content has the same
+//! digest.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,7 +11,7 @@ use super::archive::Blob;
 use super::read;
 use crate::command::output;
 
-/// A layer while it is filled. Paths are from its root on, without a slash before them.
+/// A layer under construction. Paths are relative to its root and have no leading slash.
 pub struct Layer {
     tar: Builder<Vec<u8>>,
     libraries: BTreeSet<String>,
@@ -23,28 +24,26 @@ impl Default for Layer {
 }
 
 impl Layer {
-    /// An empty one.
     pub fn new() -> Layer {
         Layer { tar: Builder::new(Vec::new()), libraries: BTreeSet::new() }
     }
 
-    /// Adds a folder.
-    pub fn folder(&mut self, path: &str, mode: u32) -> Result<()> {
+    /// Adds a directory.
+    pub fn dir(&mut self, path: &str, mode: u32) -> Result<()> {
         let mut header = header(EntryType::Directory, mode, 0);
         self.tar.append_data(&mut header, path, std::io::empty()).with_context(|| format!("add {path}"))
     }
 
-    /// Adds a file.
     pub fn file(&mut self, path: &str, bytes: &[u8], mode: u32) -> Result<()> {
         let mut header = header(EntryType::Regular, mode, bytes.len());
         self.tar.append_data(&mut header, path, bytes).with_context(|| format!("add {path}"))
     }
 
-    /// Adds a program, and the libraries that it needs, if any, at the places where this machine has them.
-    pub fn program(&mut self, path: &str, binary: &Path) -> Result<()> {
+    /// Adds an executable and any shared libraries that it needs, at the paths that they have on this machine.
+    pub fn executable(&mut self, path: &str, binary: &Path) -> Result<()> {
         self.file(path, &read(binary)?, 0o755)?;
-        let said = output("ldd", &[binary])?;
-        for library in libraries(&String::from_utf8_lossy(&said.stdout)) {
+        let ldd_output = output("ldd", &[binary])?;
+        for library in libraries(&String::from_utf8_lossy(&ldd_output.stdout)) {
             if self.libraries.insert(library.to_owned()) {
                 self.file(library.trim_start_matches('/'), &read(Path::new(library))?, 0o755)?;
             }
@@ -58,7 +57,7 @@ impl Layer {
         self.tar.append_link(&mut header, path, target).with_context(|| format!("add {path}"))
     }
 
-    /// All that was added.
+    /// Returns the finished layer.
     pub fn finish(self) -> Result<Blob> {
         self.tar.into_inner().map(Blob::new).context("finish a layer")
     }
@@ -75,9 +74,9 @@ fn header(kind: EntryType, mode: u32, size: usize) -> Header {
     header
 }
 
-/// The paths in what `ldd` says: `libc.so.6 => /lib/libc.so.6 (0x…)`, or the path alone.
-fn libraries(said: &str) -> Vec<&str> {
-    said.lines().filter_map(|line| line.split_ascii_whitespace().find(|word| word.starts_with('/'))).collect()
+/// Parses the library paths from `ldd` output. A line is `libc.so.6 => /lib/libc.so.6 (0x…)` or just a path.
+fn libraries(ldd_output: &str) -> Vec<&str> {
+    ldd_output.lines().filter_map(|line| line.split_ascii_whitespace().find(|word| word.starts_with('/'))).collect()
 }
 
 #[cfg(test)]
@@ -85,8 +84,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn libraries_are_read_off_what_ldd_says() {
-        let said = "\tlinux-vdso.so.1 (0x7ffe)\n\tlibc.so.6 => /lib/libc.so.6 (0x7f1)\n\t/lib64/ld.so.2 (0x7f2)\n";
-        assert_eq!(libraries(said), ["/lib/libc.so.6", "/lib64/ld.so.2"]);
+    fn libraries_are_parsed_from_ldd_output() {
+        let ldd_output =
+            "\tlinux-vdso.so.1 (0x7ffe)\n\tlibc.so.6 => /lib/libc.so.6 (0x7f1)\n\t/lib64/ld.so.2 (0x7f2)\n";
+        assert_eq!(libraries(ldd_output), ["/lib/libc.so.6", "/lib64/ld.so.2"]);
     }
 }

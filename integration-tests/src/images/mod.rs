@@ -1,68 +1,68 @@
-//! Images made on this machine: nothing is pulled, so a cluster starts without a registry or a network.
+//! Builds container images locally. Nothing is pulled, so a cluster starts without a registry or network access.
 
 mod archive;
 mod layer;
 
-pub use archive::{Blob, Image, architecture, save};
-pub use layer::Layer;
-
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
+pub use archive::{Blob, Image, architecture, save};
+pub use layer::Layer;
 
 use crate::command::run;
+pub use crate::compat::deprecated_images_aliases::*;
 
-/// The name of the shop's image.
+/// The image of the sample shop's server.
 pub const TILL: &str = "localhost/till:1";
-/// The name of the visitor's image.
+/// The image of the client pod.
 pub const BUSYBOX: &str = "localhost/busybox:1";
 
-/// One static binary, and nothing else.
+/// Builds an image that contains only one static binary.
 pub fn till(binary: &Path) -> Result<Image> {
     let mut layer = Layer::new();
     layer.file("till", &read(binary)?, 0o755)?;
     Ok(image(TILL, layer.finish()?, &["/till"], &[]))
 }
 
-/// A program with the libraries that it needs, at the places where this machine has them.
-pub fn program(name: &'static str, binary: &Path) -> Result<Image> {
+/// Builds an image with a binary and its shared libraries, at the paths that they have on this machine.
+pub fn from_binary(name: &'static str, binary: &Path) -> Result<Image> {
     let mut layer = Layer::new();
-    layer.program("program", binary)?;
+    layer.executable("program", binary)?;
     Ok(image(name, layer.finish()?, &["/program"], &[]))
 }
 
-/// Debian's static busybox under the name of each of its applets.
+/// Builds an image with Debian's static busybox and a link for each applet.
 pub fn busybox() -> Result<Image> {
     let mut layer = Layer::new();
-    ["bin", "etc", "root"].iter().try_for_each(|folder| layer.folder(folder, 0o755))?;
-    layer.folder("tmp", 0o1777)?;
+    ["bin", "etc", "root"].iter().try_for_each(|dir| layer.dir(dir, 0o755))?;
+    layer.dir("tmp", 0o1777)?;
     layer.file("etc/passwd", b"root:x:0:0:root:/root:/bin/sh\n", 0o644)?;
     applets(&mut layer, &[])?;
     Ok(image(BUSYBOX, layer.finish()?, &[], &["sh"]))
 }
 
-/// Debian's static busybox in `bin`, and its applets but for those that others bring.
-pub(crate) fn applets(layer: &mut Layer, others: &[&str]) -> Result<()> {
+/// Adds Debian's static busybox to `bin`, with links for all applets except `excluded`.
+pub(crate) fn applets(layer: &mut Layer, excluded: &[&str]) -> Result<()> {
     let binary = find_busybox()?;
     layer.file("bin/busybox", &read(Path::new(&binary))?, 0o755)?;
     let listed = run(&binary, &["--list"])?;
-    let applets = listed.lines().filter(|applet| *applet != "busybox" && !others.contains(applet));
-    applets.into_iter().try_for_each(|applet| layer.link(&format!("bin/{applet}"), "busybox"))
+    let applet_names = listed.lines().filter(|applet| *applet != "busybox" && !excluded.contains(applet));
+    applet_names.into_iter().try_for_each(|applet| layer.link(&format!("bin/{applet}"), "busybox"))
 }
 
-/// An image that runs as root.
+/// Builds an image that runs as root.
 pub(crate) fn image(name: &str, layer: Blob, entrypoint: &[&str], command: &[&str]) -> Image {
     let [entrypoint, command] =
         [entrypoint, command].map(|words| words.iter().map(|word| (*word).to_owned()).collect());
     Image { name: name.to_owned(), layer, entrypoint, command, user: String::new() }
 }
 
-/// Where this machine has Debian's static busybox.
+/// Returns the path of Debian's static busybox.
 pub fn find_busybox() -> Result<String> {
-    let known = ["/bin/busybox", "/usr/bin/busybox"];
-    match known.iter().find(|path| Path::new(path).is_file()) {
+    let candidates = ["/bin/busybox", "/usr/bin/busybox"];
+    match candidates.iter().find(|path| Path::new(path).is_file()) {
         Some(path) => Ok((*path).to_owned()),
-        None => bail!("no busybox on this machine: install the package busybox-static (`cargo xtask setup` does)"),
+        None => bail!("busybox not found: install the package busybox-static, or run `cargo xtask setup`"),
     }
 }
 

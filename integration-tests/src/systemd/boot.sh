@@ -1,22 +1,23 @@
-# Becomes the first process of a machine, which is systemd: $1 is the directory for its files, $2 its name, $3 that of its cgroups.
-# Runs in namespaces of its own for mounts, processes, names and the network; all that is mounted here ends with them.
+# Sets up a machine and execs systemd as its init process. $1 is the directory for its files, $2 its name, $3 the name
+# of its cgroups. Runs in its own mount, PID, UTS and network namespaces; all mounts made here disappear with them.
 set -eu
 directory=$1 name=$2 cgroup=$3 root=$1/root
-read -r pid rest </proc/self/stat # As the outside knows it.
+read -r pid rest </proc/self/stat # The PID in the host's namespace.
 
-# Files that can be written are its own. Containers need a real file system: on an overlay, their own overlays could not be mounted.
+# Writable files are private to the machine. Containers need a real file system, because their overlays cannot be
+# mounted on an overlay.
 mkdir -p "$root" "$directory/local/bin" "$directory/units/sysinit.target.wants"
 mount --bind "$root" "$root"
 cd "$root"
 mkdir -p dev etc/systemd/system/multi-user.target.wants old opt proc root run sys tmp usr var/lib var/log var/tmp
 chmod 1777 tmp var/tmp
 ln -s /run var/run
-cp --archive /bin /lib* /sbin . # Links into /usr.
+cp --archive /bin /lib* /sbin . # Symbolic links into /usr.
 cp --dereference /etc/group /etc/ld.so.cache /etc/nsswitch.conf /etc/os-release /etc/passwd etc
 echo "$name" >etc/hostname
 echo "$cgroup" | md5sum | cut -c 1-32 >etc/machine-id
 
-# Of the units that are installed here, only these: others set up devices and kernel parameters, which are not the machine's own.
+# Use only these installed units. Others configure devices and kernel parameters, which are shared with the host.
 (cd /usr/lib/systemd/system && cp basic.target multi-user.target network-online.target shutdown.target sysinit.target \
     systemd-journald.service systemd-journald.socket "$directory/units")
 ln -s ../systemd-journald.service "$directory/units/sysinit.target.wants"
@@ -25,12 +26,12 @@ mount --bind "$directory/local" usr/local
 mount --bind "$directory/units" usr/lib/systemd/system
 
 mount -t proc proc proc
-for part in fs kernel vm; do mount --bind --options ro "proc/sys/$part" "proc/sys/$part"; done # systemd would change limits for all.
+for part in fs kernel vm; do mount --bind --options ro "proc/sys/$part" "proc/sys/$part"; done # systemd would change the host's limits.
 mount -t sysfs sysfs sys
 mount -t tmpfs -o mode=755 tmpfs dev
 cp --archive /dev/full /dev/null /dev/random /dev/tty /dev/urandom /dev/zero dev
 
-# A cgroup in each hierarchy is the root of what the machine sees.
+# In each hierarchy, one cgroup becomes the root that the machine sees.
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
     hierarchies=/sys/fs/cgroup
     for controller in $(cat /sys/fs/cgroup/cgroup.controllers); do
@@ -42,7 +43,7 @@ else
 fi
 for hierarchy in $hierarchies; do
     mkdir "$hierarchy/$cgroup"
-    for file in cpuset.cpus cpuset.mems; do # In version 1, a new cgroup has no processors.
+    for file in cpuset.cpus cpuset.mems; do # In cgroup v1, a new cpuset is empty.
         if [ -e "$hierarchy/$file" ]; then cat "$hierarchy/$file" >"$hierarchy/$cgroup/$file"; fi
     done
     echo 0 >"$hierarchy/$cgroup/cgroup.procs"
@@ -54,7 +55,7 @@ pivot_root . old
 cd /
 umount --lazy old
 rmdir old
-mount --make-rshared / # As systemd has it outside of containers.
-echo "$pid" >pid       # Whoever reads it finds the machine's files in place, and no others.
+mount --make-rshared / # As systemd does outside containers.
+echo "$pid" >pid       # Written last, so that a reader finds the root file system ready.
 exec env --ignore-environment container=test PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     unshare --cgroup /usr/lib/systemd/systemd --unit=multi-user.target

@@ -1,7 +1,8 @@
-//! Machines that systemd starts, for what installs services: each has its own processes, cgroups, mounts and network, and systemd as its
-//! first process. The programs are this machine's; files that they write are the machine's own, and go with the plan's directory.
+//! Simulates machines that boot with systemd, for testing service installation. Each has its own processes, cgroups,
+//! mounts and network, with systemd as PID 1. It uses the host's binaries; the files that they write are private to the
+//! machine and are removed with the plan's directory.
 //!
-//! `systemd-nspawn` would do most of this, but gives a machine no cgroups of version 1 that it can write.
+//! `systemd-nspawn` would do most of this, but it does not give a machine writable cgroup v1 hierarchies.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,22 +12,23 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use crate::command;
-use crate::hosts::{Host, Plan};
-use crate::process::Process;
+use crate::hosts::process::Process;
+use crate::hosts::{ClusterPlan, Host};
 use crate::wait;
 
 const BOOT: &str = include_str!("boot.sh");
-/// Systemd starts nothing but its journal.
-const START: Duration = Duration::from_secs(60);
-/// The longest that a machine runs, in seconds, whatever becomes of who started it.
-const LIFE: &str = "1800";
-/// The longest that a command may take there, in seconds.
-const PATIENCE: &str = "300";
-/// Runs the other words if this is the machine whose first process has the id `$0`. Elsewhere they would change somebody's system.
-const INSIDE: &str = r#"test "$(cat /pid)" = "$0" && exec "$@""#;
+/// The boot timeout. systemd starts only its journal.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum lifetime of a machine in seconds, even if the process that started it dies.
+const MAX_LIFETIME_SECS: &str = "1800";
+/// The timeout for a command in the machine, in seconds.
+const COMMAND_TIMEOUT_SECS: &str = "300";
+/// Runs its arguments only inside the machine whose init process has the host PID `$0`. Anywhere else they would modify
+/// a real system.
+const GUARD_SCRIPT: &str = r#"test "$(cat /pid)" = "$0" && exec "$@""#;
 
-/// What programs leave on a machine, and how all that is there of it is listed.
-const TRACES: [(&str, &str); 8] = [
+/// The kinds of resources that software can leave on a machine, each with the command that lists them.
+const RESOURCE_LISTINGS: [(&str, &str); 8] = [
     ("process", "cat /proc/[0-9]*/comm"),
     ("mount", "findmnt --raw --noheadings --output TARGET"),
     ("interface", "ls /sys/class/net"),
@@ -34,65 +36,65 @@ const TRACES: [(&str, &str); 8] = [
     ("route", "ip -4 route show table all"),
     ("rule", "nft list ruleset && ip rule"),
     ("cgroup", "find /sys/fs/cgroup -name '*xebec*'"),
-    // Nobody can write to the rest of `/usr`, and systemd's own come and go.
+    // The rest of `/usr` is read-only, and systemd's own files are transient.
     ("file", r"find / /run /usr/local -xdev \( -path /usr -o -path /run/systemd -o -path /run/log \) -prune -o -print"),
 ];
 
-/// One machine; it ends when the plan is cleaned up.
+/// A simulated machine. It stops when the plan is cleaned up.
 pub struct Machine {
-    /// Its name and its network.
+    /// The machine's name and network.
     pub host: Host,
     directory: PathBuf,
     pid: String,
 }
 
 impl Machine {
-    /// Starts one on this host, and returns when its services can be started. `log` is for what systemd says before it has a journal.
-    pub fn boot(plan: &Plan, host: Host, log: &Path) -> Result<Machine> {
+    /// Boots a machine on `host` and returns once services can be started. `log` receives systemd's output from before
+    /// the journal starts.
+    pub fn boot(plan: &ClusterPlan, host: Host, log: &Path) -> Result<Machine> {
         let directory = plan.directory().join(&host.name);
-        fs::create_dir_all(&directory).with_context(|| format!("make {}", directory.display()))?;
-        let place = directory.display().to_string();
+        fs::create_dir_all(&directory).with_context(|| format!("create {}", directory.display()))?;
+        let machine_dir = directory.display().to_string();
         let namespaces = ["unshare", "--ipc", "--mount", "--pid", "--uts", "--kill-child"];
-        let boot = ["sh", "-c", BOOT, "boot", &place, &host.name, &host.namespace];
-        let words = [&["--signal=KILL", LIFE][..], &namespaces, &boot].concat();
-        let arguments: Vec<String> = words.into_iter().map(str::to_owned).collect();
+        let boot = ["sh", "-c", BOOT, "boot", &machine_dir, &host.name, &host.namespace];
+        let argv = [&["--signal=KILL", MAX_LIFETIME_SECS][..], &namespaces, &boot].concat();
+        let arguments: Vec<String> = argv.into_iter().map(str::to_owned).collect();
         let mut process = Process::start(&host, Path::new("timeout"), &arguments, &[], log)?;
-        let pid = wait::until("the machine's files", START, || {
+        let pid = wait::until("the machine's root file system", BOOT_TIMEOUT, || {
             process.check_running()?;
             let pid = fs::read_to_string(directory.join("root/pid"))?;
-            ensure!(pid.ends_with('\n'), "its first process has no id yet");
+            ensure!(pid.ends_with('\n'), "the PID of its init process has not been written yet");
             Ok(pid.trim().to_owned())
         })?;
         let machine = Machine { host, directory, pid };
-        wait::until("systemd", START, || {
+        wait::until("systemd", BOOT_TIMEOUT, || {
             process.check_running()?;
             machine.run(&["systemctl", "is-active", "multi-user.target"])
         })?;
         Ok(machine)
     }
 
-    /// Where one of its files lies on this machine; those below `/usr` lie elsewhere.
-    pub fn at(&self, path: &str) -> PathBuf {
+    /// Returns the host path of a file in the machine. Does not apply to files under `/usr`.
+    pub fn host_path(&self, path: &str) -> PathBuf {
         self.directory.join("root").join(path.trim_start_matches('/'))
     }
 
-    /// Runs a command there to its end, as root.
-    pub fn run(&self, words: &[&str]) -> Result<String> {
+    /// Runs a command in the machine as root, and waits for it to finish.
+    pub fn run(&self, argv: &[&str]) -> Result<String> {
         let target = format!("--target={}", self.pid);
-        let enter = ["--kill-after=5", PATIENCE, "nsenter", &target, "--all"];
+        let enter = ["--kill-after=5", COMMAND_TIMEOUT_SECS, "nsenter", &target, "--all"];
         let path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-        let inside = ["env", "--ignore-environment", path, "HOME=/tmp", "sh", "-c", INSIDE, &self.pid];
-        command::run("timeout", &[&enter[..], &inside, words].concat())
-            .with_context(|| format!("on {}", self.host.name))
+        let inside = ["env", "--ignore-environment", path, "HOME=/tmp", "sh", "-c", GUARD_SCRIPT, &self.pid];
+        command::run("timeout", &[&enter[..], &inside, argv].concat()).with_context(|| format!("on {}", self.host.name))
     }
 
-    /// All that is there now of what programs could leave, each with its kind.
-    pub fn traces(&self) -> Result<BTreeSet<String>> {
-        let mut traces = BTreeSet::new();
-        for (kind, list) in TRACES {
+    /// Lists all current resources of the kinds in `RESOURCE_LISTINGS`, each prefixed with its kind.
+    pub fn resources(&self) -> Result<BTreeSet<String>> {
+        let mut resources = BTreeSet::new();
+        for (kind, list) in RESOURCE_LISTINGS {
             let listed = self.run(&["sh", "-c", list])?;
-            traces.extend(listed.lines().map(|line| format!("{kind} {}", line.trim())));
+            resources.extend(listed.lines().map(|line| format!("{kind} {}", line.trim())));
         }
-        Ok(traces)
+        Ok(resources)
     }
 }

@@ -1,67 +1,71 @@
-//! A cluster of one version that becomes another, and goes back.
+//! Upgrades a cluster to another version, and optionally rolls it back.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use super::order::{Order, order};
-use super::roll::{Step, roll};
+use super::order::{UpgradeOrder, order};
+use super::roll::{UpgradeStep, roll};
 use crate::artifacts::Artifacts;
+use crate::binaries::releases::Release;
 use crate::cluster::Cluster;
-use crate::releases::Release;
 use crate::{plans, shop};
 
-/// For all tills to open.
-const OPEN: Duration = Duration::from_secs(120);
+/// Time for all server pods to become ready.
+const SHOP_READY_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Where from, where to, and which way.
+/// The versions and the order of an upgrade test.
 #[derive(Clone, Debug)]
-pub struct Journey {
-    /// The version that the cluster is started with.
+pub struct UpgradePlan {
+    /// The initial version.
     pub from: Release,
-    /// The one that it becomes.
+    /// The target version.
     pub to: Release,
-    /// What is exchanged first.
-    pub order: Order,
-    /// Whether it then becomes again what it was, from the last process on.
+    /// Whether masters or agents are replaced first.
+    pub order: UpgradeOrder,
+    /// Whether to roll back afterwards, in reverse order.
     pub back: bool,
 }
 
-impl Journey {
-    fn steps(&self, masters: usize, workers: usize) -> Vec<Step> {
-        let parts = order(self.order, masters, workers);
-        let step =
-            |part, release: &Release| Step { part, becomes: release.name.clone(), program: release.program.clone() };
-        let there = parts.iter().map(|part| step(*part, &self.to));
-        let back = parts.iter().rev().filter(|_| self.back).map(|part| step(*part, &self.from));
-        there.chain(back).collect()
+impl UpgradePlan {
+    fn steps(&self, masters: usize, workers: usize) -> Vec<UpgradeStep> {
+        let processes = order(self.order, masters, workers);
+        let step = |process, release: &Release| UpgradeStep {
+            part: process,
+            becomes: release.name.clone(),
+            program: release.program.clone(),
+        };
+        let forward = processes.iter().map(|process| step(*process, &self.to));
+        let rollback = processes.iter().rev().filter(|_| self.back).map(|process| step(*process, &self.from));
+        forward.chain(rollback).collect()
     }
 }
 
-/// Starts the cluster with its shop, goes the way, and ends it. `say` hears what happens; a promise that broke is an error.
-pub fn on_a_cluster(journey: &Journey, till: PathBuf, say: &dyn Fn(&str)) -> Result<()> {
-    let artifacts = Artifacts { xebec: journey.from.program.clone(), till: Some(till) };
+/// Starts a cluster with the sample shop, runs the upgrade, and stops the cluster. Reports progress through `log`. A
+/// violated invariant is an error.
+pub fn run_on_new_cluster(upgrade: &UpgradePlan, server_binary: PathBuf, log: &dyn Fn(&str)) -> Result<()> {
+    let artifacts = Artifacts { xebec: upgrade.from.program.clone(), till: Some(server_binary) };
     let mut cluster = Cluster::prepare(plans::upgrade(), artifacts)?;
-    let gone = go(&mut cluster, journey, say);
-    cluster.leave(say);
-    gone
+    let result = run_upgrade(&mut cluster, upgrade, log);
+    cluster.save_logs_and_stop(log);
+    result
 }
 
-fn go(cluster: &mut Cluster, journey: &Journey, say: &dyn Fn(&str)) -> Result<()> {
-    say(&format!("starting three masters and two workers of {}", journey.from.name));
+fn run_upgrade(cluster: &mut Cluster, upgrade: &UpgradePlan, log: &dyn Fn(&str)) -> Result<()> {
+    log(&format!("starting three masters and two workers at version {}", upgrade.from.name));
     cluster.add_all()?;
     let client = cluster.client();
-    shop::open(&client)?;
-    shop::wait_until_ready(&client, OPEN)?;
-    let steps = journey.steps(cluster.masters.len(), cluster.workers.len());
-    let table = roll(cluster, &steps, say)?;
-    say(&format!("this is what clients saw:\n{table}"));
+    shop::deploy(&client)?;
+    shop::wait_until_ready(&client, SHOP_READY_TIMEOUT)?;
+    let steps = upgrade.steps(cluster.masters.len(), cluster.workers.len());
+    let table = roll(cluster, &steps, log)?;
+    log(&format!("client results:\n{table}"));
     table.verdict()?;
-    say("closing all tills, which earlier agents have opened; others open");
-    let tills = ["delete", "pods", "-n", shop::NAMESPACE, "-l", "app=till"];
-    client.run(&tills).context("end containers that an earlier agent started")?;
-    shop::wait_until_ready(&client, OPEN).context("replace containers that an earlier agent started")
+    log("deleting the server pods that earlier agents started, and waiting for replacements");
+    let delete_pods = ["delete", "pods", "-n", shop::NAMESPACE, "-l", "app=till"];
+    client.run(&delete_pods).context("stop containers that an earlier agent started")?;
+    shop::wait_until_ready(&client, SHOP_READY_TIMEOUT).context("replace containers that an earlier agent started")
 }
 
 #[cfg(test)]
@@ -69,14 +73,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_back_is_the_same_from_its_end_on() {
+    fn rollback_reverses_upgrade_order() {
         let release = |name: &str| Release { name: name.to_owned(), program: PathBuf::from(name) };
-        let mut journey = Journey { from: release("old"), to: release("new"), order: Order::MastersFirst, back: true };
-        let words = |journey: &Journey| -> Vec<String> {
-            journey.steps(1, 1).iter().map(|step| format!("{} {}", step.part, step.program.display())).collect()
+        let mut upgrade =
+            UpgradePlan { from: release("old"), to: release("new"), order: UpgradeOrder::MastersFirst, back: true };
+        let describe = |upgrade: &UpgradePlan| -> Vec<String> {
+            upgrade.steps(1, 1).iter().map(|step| format!("{} {}", step.part, step.program.display())).collect()
         };
-        assert_eq!(words(&journey), ["m1 new", "w1 new", "w1 old", "m1 old"]);
-        journey.back = false;
-        assert_eq!(words(&journey), ["m1 new", "w1 new"]);
+        assert_eq!(describe(&upgrade), ["m1 new", "w1 new", "w1 old", "m1 old"]);
+        upgrade.back = false;
+        assert_eq!(describe(&upgrade), ["m1 new", "w1 new"]);
     }
 }

@@ -1,21 +1,24 @@
-//! Upgrades while people work: each process of a cluster is exchanged for one of another version, and clients say what they saw of it.
+//! Rolling upgrades under load: each process of a cluster is replaced with another version, while clients record what
+//! they observe.
 //!
 //! ```text
-//! order ─► roll: one process after the other ─► promises: what of them is broken
-//!              under load: writes, visits, watches ─► moments ─► table: the gaps, step by step
+//! order ─► roll: one process at a time ─► invariants: which were violated
+//!              under load: writes, requests, watches ─► samples ─► table: gaps per step
 //! ```
 
 mod cluster;
+mod invariants;
 mod load;
 mod order;
-mod promises;
 mod roll;
 mod table;
 mod watches;
 mod writes;
 
-pub use cluster::{Journey, on_a_cluster};
-pub use order::{ClusterProcess, Order, order};
-pub use roll::{Step, roll};
+pub use cluster::{UpgradePlan, run_on_new_cluster};
+pub use order::{ClusterProcess, UpgradeOrder, order};
+pub use roll::{UpgradeStep, roll};
 pub use table::Table;
 pub use writes::LABEL;
+
+pub use crate::compat::deprecated_upgrade_aliases::*;

@@ -1,17 +1,17 @@
-//! Which process comes when.
+//! The order in which the processes of a cluster are upgraded.
 
 use std::fmt;
 
-/// What is exchanged first.
+/// Which role is upgraded first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
-    /// As `docs/operations.md` has it.
+pub enum UpgradeOrder {
+    /// The order that `docs/guides/upgrade.md` prescribes.
     MastersFirst,
-    /// What happens if somebody does not read it.
+    /// The opposite of the documented order.
     AgentsFirst,
 }
 
-/// A process of a cluster, counted from 0.
+/// A process of a cluster, by zero-based index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterProcess {
     /// `xebec server`.
@@ -29,12 +29,12 @@ impl fmt::Display for ClusterProcess {
     }
 }
 
-/// All processes of a cluster. The way back is the same from its end on.
-pub fn order(order: Order, masters: usize, workers: usize) -> Vec<ClusterProcess> {
+/// Returns all processes of a cluster in upgrade order. A rollback uses the reverse order.
+pub fn order(order: UpgradeOrder, masters: usize, workers: usize) -> Vec<ClusterProcess> {
     let (masters, workers) = ((0..masters).map(ClusterProcess::Master), (0..workers).map(ClusterProcess::Worker));
     match order {
-        Order::MastersFirst => masters.chain(workers).collect(),
-        Order::AgentsFirst => workers.chain(masters).collect(),
+        UpgradeOrder::MastersFirst => masters.chain(workers).collect(),
+        UpgradeOrder::AgentsFirst => workers.chain(masters).collect(),
     }
 }
 
@@ -43,9 +43,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_process_comes_once() {
-        let names =
-            |first: Order| order(first, 2, 1).iter().map(ClusterProcess::to_string).collect::<Vec<_>>().join(" ");
-        assert_eq!([names(Order::MastersFirst), names(Order::AgentsFirst)], ["m1 m2 w1", "w1 m1 m2"]);
+    fn each_process_is_upgraded_once() {
+        let names = |first: UpgradeOrder| {
+            order(first, 2, 1).iter().map(ClusterProcess::to_string).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!([names(UpgradeOrder::MastersFirst), names(UpgradeOrder::AgentsFirst)], ["m1 m2 w1", "w1 m1 m2"]);
     }
 }

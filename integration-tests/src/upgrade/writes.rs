@@ -1,4 +1,4 @@
-//! Writes with known contents, through each master.
+//! Writes objects with known contents through each master.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,55 +6,56 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::moments::{Clock, Moment};
-use crate::rest::Rest;
+use crate::load::samples::{Clock, Sample};
+use crate::rest::RestClient;
 use crate::shop::NAMESPACE;
 
-/// Between two writes of one writer.
-const PACE: Duration = Duration::from_millis(100);
-/// Between two tries of one write.
-const AGAIN: Duration = Duration::from_millis(20);
-/// On every object that is written here.
+/// The interval between two writes of one writer.
+const WRITE_INTERVAL: Duration = Duration::from_millis(100);
+/// The delay between two attempts at one write.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// The label on every object that the writers create.
 pub const LABEL: &str = "of=upgrade";
 
 fn path() -> String {
     format!("/api/v1/namespaces/{NAMESPACE}/configmaps")
 }
 
-/// All of them, and no other objects.
-pub(super) fn chosen() -> String {
+/// Returns the list path that selects exactly the writers' objects.
+pub(super) fn list_path() -> String {
     format!("{}?labelSelector={}", path(), LABEL.replace('=', "%3D"))
 }
 
-/// What a writer knows.
+/// The record of one writer.
 #[derive(Default)]
 pub(super) struct WriterLog {
-    /// Names of the objects that are there, as it was told.
+    /// The names of the objects whose creation was acknowledged.
     pub(super) acknowledged: Vec<String>,
-    pub(super) moments: Vec<Moment>,
+    pub(super) samples: Vec<Sample>,
 }
 
-/// Writes one object after the other: through the master of this number, and through the others while that takes none.
-pub(super) fn write(masters: &[Rest], number: usize, clock: &Clock) -> WriterLog {
+/// Creates objects in sequence through master `number`, and fails over to the others while it rejects writes.
+pub(super) fn write(masters: &[RestClient], number: usize, clock: &Clock) -> WriterLog {
     let (mut written, mut tries) = (WriterLog::default(), 0);
-    while clock.goes() {
+    while clock.is_running() {
         let name = format!("w{number}-{}", written.acknowledged.len());
-        let moment = clock.note(|| create(&masters[(number + tries) % masters.len()], &name, tries > 0));
-        let is_taken = moment.failure.is_none();
-        written.moments.push(moment);
-        if is_taken {
+        let sample = clock.measure(|| create(&masters[(number + tries) % masters.len()], &name, tries > 0));
+        let succeeded = sample.failure.is_none();
+        written.samples.push(sample);
+        if succeeded {
             written.acknowledged.push(name);
         }
-        tries = if is_taken { 0 } else { tries + 1 };
-        std::thread::sleep(if is_taken { PACE } else { AGAIN });
+        tries = if succeeded { 0 } else { tries + 1 };
+        std::thread::sleep(if succeeded { WRITE_INTERVAL } else { RETRY_DELAY });
     }
     written
 }
 
-/// Who was not answered does not know whether the object is there: then it may be.
-fn create(master: &Rest, name: &str, again: bool) -> Result<()> {
+/// Creates an object. On a retry, a conflict counts as success, because an earlier attempt without a response may have
+/// created it.
+fn create(master: &RestClient, name: &str, is_retry: bool) -> Result<()> {
     let reply = master.send("POST", &path(), "application/json", &object(name).to_string())?;
-    ensure!(reply.code == 201 || (again && reply.code == 409), "{} {}", reply.code, reply.body["message"]);
+    ensure!(reply.code == 201 || (is_retry && reply.code == 409), "{} {}", reply.code, reply.body["message"]);
     Ok(())
 }
 
@@ -71,20 +72,20 @@ fn content(name: &str) -> Value {
     json!({"text": format!("This is {name}.")})
 }
 
-/// All objects as a master has them, and the version of that list.
-pub(super) fn list(master: &Rest) -> Result<(Vec<Value>, String)> {
-    let list = master.send("GET", &chosen(), "application/json", "")?;
+/// Returns the objects as stored by a master, and the list's resource version.
+pub(super) fn list(master: &RestClient) -> Result<(Vec<Value>, String)> {
+    let list = master.send("GET", &list_path(), "application/json", "")?;
     ensure!(list.code == 200, "{} {}", list.code, list.body["message"]);
-    let version = list.body["metadata"]["resourceVersion"].as_str().context("a list has a version")?;
+    let version = list.body["metadata"]["resourceVersion"].as_str().context("the list has no resourceVersion")?;
     Ok((list.body["items"].as_array().cloned().unwrap_or_default(), version.to_owned()))
 }
 
-/// Those that were acknowledged and are not there as they were written.
-pub(super) fn lost<'a>(written: &'a [WriterLog], kept: &[Value]) -> Vec<&'a str> {
-    let kept: BTreeMap<_, _> =
-        kept.iter().map(|object| (object["metadata"]["name"].as_str(), &object["data"])).collect();
+/// Returns the names of acknowledged objects that are missing or have different contents.
+pub(super) fn lost<'a>(written: &'a [WriterLog], stored: &[Value]) -> Vec<&'a str> {
+    let stored: BTreeMap<_, _> =
+        stored.iter().map(|object| (object["metadata"]["name"].as_str(), &object["data"])).collect();
     let names = written.iter().flat_map(|written| &written.acknowledged).map(String::as_str);
-    names.filter(|name| kept.get(&Some(*name)).is_none_or(|data| **data != content(name))).collect()
+    names.filter(|name| stored.get(&Some(*name)).is_none_or(|data| **data != content(name))).collect()
 }
 
 #[cfg(test)]
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_as_it_was_written_is_lost() {
+    fn missing_or_changed_object_is_lost() {
         let acknowledged = ["a", "b", "c"].map(str::to_owned).to_vec();
         let written = [WriterLog { acknowledged, ..WriterLog::default() }];
         let mut changed = object("b");

@@ -1,4 +1,4 @@
-//! What the tests of all crates share. It depends on no crate of the product, so each of them can use it.
+//! Helpers shared by the tests of all crates. This crate depends on no product crate, so every one of them can use it.
 
 pub mod skip;
 pub mod wait;

@@ -17,31 +17,31 @@ const ALLOWED: &str = include_str!("../../allowed-skips.txt");
 ///
 /// In CI, unless the list allows the skip.
 #[track_caller]
-pub fn because(lacks: &str) {
-    if let Err(error) = named(std::thread::current().name().unwrap_or("(unnamed thread)"), lacks) {
+pub fn because(missing: &str) {
+    if let Err(error) = named(std::thread::current().name().unwrap_or("(unnamed thread)"), missing) {
         panic!("{error:#}");
     }
 }
 
 /// Like [`because`], for a test without a thread of its name. It returns the failure, so that a custom harness can clean up.
-pub fn named(test: &str, lacks: &str) -> Result<()> {
+pub fn named(test: &str, missing: &str) -> Result<()> {
     // The harness captures `eprintln!`, but not a direct write.
-    let line = format!("skipped: {test}: this machine lacks {lacks}\n");
+    let line = format!("skipped: {test}: this machine lacks {missing}\n");
     std::io::stderr().write_all(line.as_bytes()).context("report a skipped test")?;
-    decide(ALLOWED, std::env::var("CI").is_ok_and(|value| value == "true"), test, lacks)
+    decide(ALLOWED, std::env::var("CI").is_ok_and(|value| value == "true"), test, missing)
 }
 
 /// The skips that CI allows, one per line, for the output of a test run.
 pub fn allowed() -> String {
-    entries(ALLOWED).map(|(test, lacks)| format!("{test}: lacks {lacks}\n")).collect()
+    entries(ALLOWED).map(|(test, missing)| format!("{test}: lacks {missing}\n")).collect()
 }
 
-fn decide(list: &str, in_ci: bool, test: &str, lacks: &str) -> Result<()> {
+fn decide(list: &str, in_ci: bool, test: &str, missing: &str) -> Result<()> {
     let covers = |name: &str| name == test || (name.ends_with("::") && test.starts_with(name));
     ensure!(
-        !in_ci || entries(list).any(|(name, listed)| covers(name) && listed == lacks),
-        "{test} must not be skipped in CI, but this machine lacks {lacks}: \
-         provide it, or add the line `{test} {lacks}` to integration-tests/allowed-skips.txt"
+        !in_ci || entries(list).any(|(name, listed)| covers(name) && listed == missing),
+        "{test} must not be skipped in CI, but this machine lacks {missing}: \
+         provide it, or add the line `{test} {missing}` to integration-tests/allowed-skips.txt"
     );
     Ok(())
 }
@@ -49,7 +49,7 @@ fn decide(list: &str, in_ci: bool, test: &str, lacks: &str) -> Result<()> {
 /// Each entry's test name or module prefix, and what the machine lacks.
 fn entries(list: &str) -> impl Iterator<Item = (&str, &str)> {
     let lines = list.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.map(|line| line.split_once(' ').map_or((line, ""), |(name, lacks)| (name, lacks.trim_start())))
+    lines.map(|line| line.split_once(' ').map_or((line, ""), |(name, missing)| (name, missing.trim_start())))
 }
 
 #[cfg(test)]
@@ -73,10 +73,11 @@ mod tests {
 
     #[test]
     fn ci_rejects_other_tests_and_other_reasons() {
-        for (test, lacks) in [("net::ipv6", "SCTP"), ("net::sctp_too", "SCTP"), ("net::sctp", "root"), ("#", "comment")]
+        for (test, missing) in
+            [("net::ipv6", "SCTP"), ("net::sctp_too", "SCTP"), ("net::sctp", "root"), ("#", "comment")]
         {
-            let error = decide(LIST, true, test, lacks).unwrap_err().to_string();
-            assert!(error.contains(&format!("`{test} {lacks}`")), "{error}");
+            let error = decide(LIST, true, test, missing).unwrap_err().to_string();
+            assert!(error.contains(&format!("`{test} {missing}`")), "{error}");
         }
     }
 
@@ -107,11 +108,11 @@ mod tests {
     #[test]
     fn every_entry_names_an_existing_test_and_a_reason() {
         let sources = sources();
-        for (name, lacks) in entries(ALLOWED) {
+        for (name, missing) in entries(ALLOWED) {
             let last = last_segment(name);
-            let forms = [format!("fn {last}("), format!("mod {last};"), format!("name: \"{last}\"")];
+            let forms = [format!("fn {last}("), format!("mod {last};"), format!("name: \"{name}\"")];
             assert!(forms.iter().any(|form| sources.contains(form)), "no test, module or scenario is named {name}");
-            assert!(!lacks.is_empty(), "the entry {name} does not state what the machine lacks");
+            assert!(!missing.is_empty(), "the entry {name} does not state what the machine lacks");
         }
     }
 

@@ -15,7 +15,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(5);
 /// An attempt often starts a process, so a long wait backs off to this interval.
 const MAX_INTERVAL: Duration = Duration::from_millis(100);
 
-/// An error that waiting does not mend: a process that has ended, say.
+/// An error that retrying cannot fix, such as a process that has exited.
 #[derive(Debug)]
 pub struct PermanentError(pub String);
 
@@ -29,17 +29,17 @@ impl std::error::Error for PermanentError {}
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Ends every wait, now and until `resume`: somebody pressed Ctrl-C.
+/// Aborts every current and future wait until `resume` is called. Used on Ctrl-C.
 pub fn interrupt() {
     INTERRUPTED.store(true, Ordering::Relaxed);
 }
 
-/// Waits are waits again: those of stopping in order.
+/// Allows waits again, so that a graceful shutdown can use them.
 pub fn resume() {
     INTERRUPTED.store(false, Ordering::Relaxed);
 }
 
-/// Whether somebody did.
+/// Whether `interrupt` is in effect.
 pub fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
@@ -50,29 +50,33 @@ pub fn reason(message: impl std::fmt::Display) -> anyhow::Error {
 }
 
 /// Retries `attempt` until it succeeds, fails with a [`PermanentError`] or `timeout` has passed. Its last error is then the cause.
-pub fn until<T>(what: &str, timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+pub fn until<T>(description: &str, timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let started = Instant::now();
     while !is_interrupted() {
-        match next_step(what, timeout, attempt(), started.elapsed()) {
+        match next_step(description, timeout, attempt(), started.elapsed()) {
             ControlFlow::Break(result) => return result,
             ControlFlow::Continue(interval) => std::thread::sleep(interval),
         }
     }
-    Err(anyhow!("interrupted while waiting for {what}"))
+    Err(anyhow!("interrupted while waiting for {description}"))
 }
 
 /// The async form of [`until`].
-pub async fn until_async<T>(what: &str, timeout: Duration, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+pub async fn until_async<T>(
+    description: &str,
+    timeout: Duration,
+    mut attempt: impl AsyncFnMut() -> Result<T>,
+) -> Result<T> {
     let started = tokio::time::Instant::now();
     while !is_interrupted() {
         let outcome = attempt().await;
-        let interval = match next_step(what, timeout, outcome, started.elapsed()) {
+        let interval = match next_step(description, timeout, outcome, started.elapsed()) {
             ControlFlow::Break(result) => return result,
             ControlFlow::Continue(interval) => interval,
         };
         tokio::time::sleep(interval).await;
     }
-    Err(anyhow!("interrupted while waiting for {what}"))
+    Err(anyhow!("interrupted while waiting for {description}"))
 }
 
 /// Whether `condition` holds before `timeout` has passed.
@@ -102,7 +106,7 @@ pub async fn becomes_true_async(timeout: Duration, mut condition: impl FnMut() -
 
 /// The result of the wait, or the time to sleep before the next attempt.
 fn next_step<T>(
-    what: &str,
+    description: &str,
     timeout: Duration,
     outcome: Result<T>,
     elapsed: Duration,
@@ -111,7 +115,9 @@ fn next_step<T>(
         Err(error) if elapsed < timeout && !error.is::<PermanentError>() => {
             ControlFlow::Continue((elapsed / 4).clamp(MIN_INTERVAL, MAX_INTERVAL))
         }
-        last => ControlFlow::Break(last.with_context(|| format!("waited {:.0} s for {what}", elapsed.as_secs_f64()))),
+        last => {
+            ControlFlow::Break(last.with_context(|| format!("waited {:.0} s for {description}", elapsed.as_secs_f64())))
+        }
     }
 }
 
@@ -122,7 +128,7 @@ mod tests {
     const MINUTE: Duration = Duration::from_secs(60);
 
     /// Fails with the number of the attempt, until the third.
-    fn third(attempts: &mut u32) -> Result<u32> {
+    fn succeed_on_third_attempt(attempts: &mut u32) -> Result<u32> {
         *attempts += 1;
         if *attempts == 3 { Ok(3) } else { Err(reason(format!("attempt {attempts}"))) }
     }
@@ -149,18 +155,18 @@ mod tests {
     #[test]
     fn blocking_forms_retry_until_success_or_timeout() {
         let (mut first, mut second) = (0, 0);
-        assert_eq!(until("x", MINUTE, || third(&mut first)).unwrap(), 3);
-        assert!(becomes_true(MINUTE, || third(&mut second).is_ok()));
-        assert!(until("x", Duration::ZERO, || third(&mut 0)).is_err());
+        assert_eq!(until("x", MINUTE, || succeed_on_third_attempt(&mut first)).unwrap(), 3);
+        assert!(becomes_true(MINUTE, || succeed_on_third_attempt(&mut second).is_ok()));
+        assert!(until("x", Duration::ZERO, || succeed_on_third_attempt(&mut 0)).is_err());
         assert!(!becomes_true(Duration::ZERO, || false));
     }
 
     #[tokio::test]
     async fn async_forms_retry_until_success_or_timeout() {
         let (mut first, mut second) = (0, 0);
-        assert_eq!(until_async("x", MINUTE, async || third(&mut first)).await.unwrap(), 3);
-        assert!(becomes_true_async(MINUTE, || third(&mut second).is_ok()).await);
-        assert!(until_async("x", Duration::ZERO, async || third(&mut 0)).await.is_err());
+        assert_eq!(until_async("x", MINUTE, async || succeed_on_third_attempt(&mut first)).await.unwrap(), 3);
+        assert!(becomes_true_async(MINUTE, || succeed_on_third_attempt(&mut second).is_ok()).await);
+        assert!(until_async("x", Duration::ZERO, async || succeed_on_third_attempt(&mut 0)).await.is_err());
         assert!(!becomes_true_async(Duration::ZERO, || false).await);
     }
 }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The checks of `cargo xtask vm`, one function for each line of `checks.txt`. They run as root in the virtual machine, with `set -e`.
 
-# Seconds that a wait may take. An emulated CPU on a busy host is very slow.
+# The limit for each wait, in seconds. An emulated CPU on a busy host is very slow.
 TIMEOUT=300
 NODE_ADDRESS=192.0.2.10
 
@@ -18,7 +18,8 @@ prints() {
     [ "$actual" = "$expected" ] || fail "\`$*\` printed '$actual' instead of '$expected'"
 }
 
-# Repeats a command until it succeeds. Bash ignores `-e` within it, so its last status must tell everything.
+# Repeats a command until it succeeds. Bash ignores `-e` within it, so the command's final status must reflect any
+# failure.
 eventually() {
     local deadline=$((SECONDS + TIMEOUT)) output
     until output=$("$@" 2>&1); do
@@ -27,7 +28,7 @@ eventually() {
     done
 }
 
-# The line with this text in the README's block of commands for three machines.
+# Prints the line that contains this text from the README's installation commands for three machines.
 readme_line() {
     awk -v RS='```' 'NR % 2 == 0 && /XEBEC_TOKEN=/ { print; exit }' README.md | sed 's/ *#.*//' | grep -F -m 1 -- "$1" ||
         fail "the README's installation commands lack '$1'"
@@ -50,12 +51,12 @@ containers() { xebec get pods -o 'jsonpath={.items[*].status.containerStatuses[*
 events() { xebec get events -A --field-selector "reason=$1" -o 'jsonpath={.items[*].message}'; }
 has_event() { [ -n "$(events "$1")" ]; }
 
-workloads_answer() {
+workloads_respond() {
     eventually prints hello from_ingress
     eventually prints hello from_service
 }
 
-# Processes, services, mounts, devices, rules, cgroups and profiles of Xebec.
+# Lists Xebec's processes, services, mounts, devices, rules, cgroups and profiles.
 leftovers() {
     pgrep -a 'xebec|shim' || true
     pgrep -ax 'httpd|nft' || true
@@ -77,7 +78,7 @@ machine_has_systemd_cgroup_v2_and_apparmor() {
     prints Y cat /sys/module/apparmor/parameters/enabled
 }
 
-package_brings_its_dependencies() {
+package_installs_its_dependencies() {
     prints '' sh -c 'command -v containerd || command -v runc || command -v nft || true'
     readme 'apt-get install ./xebec_'
     containerd --version
@@ -101,9 +102,9 @@ readme_runs_a_pod() {
     local line output
     xebec image load busybox.tar
     line=$(readme_line 'xebec run try')
-    # `script` is the terminal. What is typed before the shell is attached may be lost, so it is typed again.
+    # `script` provides the terminal. Input sent before the shell is attached may be lost, so it is sent repeatedly.
     output=$(timeout "$TIMEOUT" script -qec "$line" /dev/null < <(while echo "echo answer=\$((6 * 7)); exit"; do sleep 2; done 2>/dev/null))
-    grep answer=42 <<<"$output" || fail "the shell did not answer: $output"
+    grep answer=42 <<<"$output" || fail "the shell did not respond: $output"
     eventually prints '' xebec get pods -o name
 }
 
@@ -149,12 +150,12 @@ apparmor_confines_containers() {
     prints 'xebec-default (enforce)' in_web cat /proc/self/attr/current
 }
 
-service_answers_by_name() {
+service_is_reachable_by_name() {
     eventually prints hello from_service
     prints hello curl -fsS --max-time 20 "http://$(field service/web .spec.clusterIP)/"
 }
 
-ingress_answers() {
+ingress_routes_requests() {
     eventually prints hello from_ingress
 }
 
@@ -172,7 +173,7 @@ daemon_reload_keeps_pods_and_limits() {
     limits_are_in_the_cgroups
     # The shims are in the cgroup of the agent's service.
     systemctl restart xebec-agent
-    workloads_answer
+    workloads_respond
     limits_are_in_the_cgroups
     prints "$before" containers
 }
@@ -194,9 +195,9 @@ table inet filter {
 }
 END
     systemctl enable --now nftables
-    workloads_answer
+    workloads_respond
     systemctl reload nftables
-    workloads_answer
+    workloads_respond
     eventually has_event NetworkRepaired
     eventually nft list table ip xebec
 }
@@ -205,10 +206,11 @@ wireguard_can_be_enabled() {
     xebec install server --network-encryption wireguard
     eventually prints True node_condition NetworkEncrypted
     ip -oneline link show type wireguard | grep xebec-wg
-    workloads_answer
+    workloads_respond
 }
 
-# The agent repairs cgroups and mounts within seconds, which would hide from the checks above that systemd and Xebec disagree.
+# The agent repairs cgroups and mounts within seconds, which would hide a conflict between systemd and Xebec from the
+# checks above.
 nothing_needed_repair_or_crashed() {
     local reason
     for reason in CgroupRestored FailedCgroupRestore MountRestored FailedMountRestore NetworkRepairFailed; do
@@ -219,7 +221,7 @@ nothing_needed_repair_or_crashed() {
 }
 
 pods_run_again_after_a_reboot() {
-    workloads_answer
+    workloads_respond
     prints kept from_service file
     limits_are_in_the_cgroups
     apparmor_confines_containers
@@ -234,7 +236,7 @@ shutdown_gave_pods_their_grace_period() {
     prints 0 web '.status.containerStatuses[0].lastState.terminated.exitCode'
 }
 
-# The power is cut as soon as this returns. Nothing here syncs more than the one file.
+# The power is cut as soon as this returns. Only the one file is synced explicitly.
 writes_are_acknowledged() {
     local number
     in_web sh -c 'echo synced | dd of=/data/synced conv=fsync'
@@ -249,7 +251,7 @@ acknowledged_objects_survive_a_power_cut() {
 }
 
 pods_run_again_after_a_power_cut() {
-    workloads_answer
+    workloads_respond
     eventually prints NodeRebooted web '.status.containerStatuses[0].lastState.terminated.reason'
     nothing_needed_repair_or_crashed
 }
@@ -274,7 +276,7 @@ earlier_release_runs_the_workloads() {
     xebec install agent
     xebec image load busybox.tar
     workloads_become_ready
-    workloads_answer
+    workloads_respond
 }
 
 upgrade_keeps_pods_running() {
@@ -287,14 +289,14 @@ upgrade_keeps_pods_running() {
         prints /usr/bin/xebec readlink "/proc/$(systemctl show --value -p MainPID "$service")/exe"
     done
     eventually prints True node_condition Ready
-    workloads_answer
+    workloads_respond
     limits_are_in_the_cgroups
     prints "$before" containers
 }
 
 upgraded_node_starts_new_pods() {
     xebec delete pods -l app=web
-    workloads_answer
+    workloads_respond
     prints graceful from_service stopped
     limits_are_in_the_cgroups
     apparmor_confines_containers

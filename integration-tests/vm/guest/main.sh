@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs the checks that `checks.txt` lists for this boot, which the kernel's command line names. `xtask/src/vm/` reads the lines that begin
-# with `@@` from the console. A check builds on those before it, so the first failure ends the run.
+# Runs the checks that `checks.txt` lists for the boot named on the kernel command line. `xtask/src/vm/` reads the lines
+# that start with `@@` from the console. Each check depends on the earlier ones, so the first failure ends the run.
 cd "$(dirname "$0")" || exit
 # shellcheck source=integration-tests/vm/guest/checks.sh
 . ./checks.sh

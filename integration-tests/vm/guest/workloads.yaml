@@ -16,7 +16,7 @@ spec:
       containers:
       - name: web
         image: busybox
-        # It takes a while to stop, and records that it was given the time.
+        # The container stops slowly, and records that it was given its grace period.
         command:
         - sh
         - -c

@@ -1,15 +1,22 @@
-//! The way in: requests from outside, led to pods as Ingresses and Gateways say.
+//! The ingress proxy: routes external requests to pods according to Ingresses and Gateways.
 //!
 //! ```text
-//!  watches ──▶ World ──▶ Table ──▶ Proxy:  clients ⇄ pods
-//!                          └─▶ problems, for events
+//!  watches ──▶ cluster state ──▶ Table ──▶ Proxy:  clients ⇄ pods
+//!                                  └─▶ problems, reported as events
 //! ```
 //!
-//! [`mod@table`] is pure: objects in, a table out that knows who gets a request. [`mod@proxy`] does what the table says. Who watches the
-//! cluster and writes events is not here.
+//! [`mod@table`] is pure: it turns API objects into a routing table. [`mod@proxy`] forwards traffic according to that
+//! table. [`mod@watch`] watches the cluster, publishes each new table to the proxy, and writes the events.
+
+// Modules in layers, lowest first: each uses only earlier groups.
+
+pub mod table;
+
+pub mod proxy;
 
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-pub mod proxy;
-pub mod table;
+pub mod watch;
+
+mod compat;

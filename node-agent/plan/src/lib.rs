@@ -1,65 +1,47 @@
-//! What a node should do next.
+//! The decision logic of the node agent.
 //!
-//! Pure functions from what is observed and what is desired to a list of actions. The node agent observes, asks, and acts; it
-//! makes no choices of its own. Time, ids and randomness are arguments. Absent on purpose: containers, files, sockets, clocks.
+//! Pure functions map observed and desired state to a list of actions. The node agent observes, calls these functions
+//! and executes the actions; it makes no decisions itself. Time, IDs and randomness are arguments. Deliberately absent:
+//! containers, files, sockets and clocks.
+//!
+//! Each module uses only modules in the rows above its own:
+//!
+//! | Modules | Subject |
+//! | --- | --- |
+//! | [`unix_millis`], [`wildcard`], [`rate_limit`] | Time, glob patterns and bandwidth limits |
+//! | [`pod_spec`], [`network`] | A pod's containers and restart policies; addresses, Services, policies and DNS |
+//! | [`desired`] | A pod and the objects that it references |
+//! | [`resources`], [`sandbox`] | CPUs, memory, devices and eviction; what a pod's containers share |
+//! | [`container`], [`plugins`] | A container's configuration; plugin registration |
+//! | [`images`], [`storage`] | Image pulls and garbage collection; volumes |
+//! | [`pod`] | The pod lifecycle |
+//! | [`node`] | Admission, static pods, master selection, shutdown and uninstallation |
 
-pub mod addresses;
-pub mod admission;
-pub mod announce;
-pub mod certificates;
-pub mod cni;
-pub mod cpus;
-pub mod csi;
-pub mod device_claims;
-pub mod devices;
-pub mod dns;
-pub mod encryption;
-pub mod env;
-pub mod env_file;
-pub mod eviction;
-pub mod field;
-pub mod files;
-pub mod firewall;
-pub mod hosts;
-pub mod huge_pages;
-pub mod image;
-pub mod ipam;
-pub mod kernel;
-pub mod link;
-pub mod local_images;
-pub mod logline;
-pub mod moment;
-pub mod nfs;
-pub mod nft;
-pub mod numa;
-pub mod numbers;
-pub mod pace;
-pub mod plugins;
-pub mod pod;
-pub mod policy;
-pub mod probe;
-pub mod process;
-pub mod promises;
-pub mod reclaim;
-pub mod references;
-pub mod registry;
-pub mod reserved;
-pub mod resources;
-pub mod restart;
-pub mod routes;
-pub mod runtimes;
-pub mod seccomp;
-pub mod security;
-pub mod selinux;
-pub mod service_env;
-pub mod shutdown;
-pub mod static_pods;
-pub mod swap;
-pub mod sysctls;
-pub mod tokens;
-pub mod trust_bundles;
-pub mod uninstall;
-pub mod unserved;
-pub mod user_range;
-pub mod volumes;
+// Modules in layers, lowest first: each uses only earlier groups.
+
+pub mod rate_limit;
+pub mod unix_millis;
 pub mod wildcard;
+
+pub mod network;
+pub mod pod_spec;
+
+pub mod desired;
+
+pub mod resources;
+pub mod sandbox;
+
+pub mod container;
+pub mod plugins;
+
+pub mod images;
+pub mod storage;
+
+pub mod pod;
+
+pub mod node;
+
+mod compat;
+
+#[doc(hidden)]
+pub use compat::*;

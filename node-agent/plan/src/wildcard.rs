@@ -1,13 +1,13 @@
-//! Patterns in which `*` stands for any letters.
+//! Glob patterns in which `*` matches any sequence of characters.
 
-/// Whether a text is as a pattern has it.
+/// Whether `text` matches `pattern`.
 pub fn matches(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else { return false };
     let Some(last) = parts.next_back() else { return rest.is_empty() };
     for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
+        let Some(index) = rest.find(part) else { return false };
+        rest = &rest[index + part.len()..];
     }
     rest.ends_with(last)
 }
@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_letters() {
+    fn star_matches_any_characters() {
         assert!(matches("a*c*e", "abcde") && matches("*", "") && !matches("a*a", "a") && !matches("a*b*c", "acb"));
         assert!(matches("a", "a") && !matches("a", "ab") && matches("io.katacontainers.*", "io.katacontainers.x"));
     }

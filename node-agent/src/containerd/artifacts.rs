@@ -1,4 +1,5 @@
-//! Artifacts in containerd: their blobs are written as files into one snapshot, and from then on an artifact is like an image.
+//! OCI artifacts in containerd. Their blobs are written as files into one snapshot, after which an artifact is handled
+//! like an image.
 
 use std::path::Path;
 
@@ -6,22 +7,22 @@ use containerd_client::services::v1::ReadContentRequest;
 use containerd_client::types::Mount;
 use tokio::io::AsyncWriteExt;
 
-use super::client::{CALL, Containerd, call, ours, refused};
-use super::content::patience;
-use super::images::{Content, Layer};
-use super::layers::joined;
+use super::client::{CALL_TIMEOUT, Containerd, call, namespaced, status_error};
+use super::content::transfer_timeout;
+use super::images::{Layer, LayerContent};
+use super::layers::wait_for_write;
 use super::options::layers;
 use super::runtime::RuntimeError;
-use crate::images::{ArchivedImage, Blob};
+use crate::image_format::{ArchivedImage, Blob};
 
 impl Containerd {
-    /// Stores an artifact and unpacks it; gives the name of its snapshot.
+    /// Stores and unpacks an artifact, and returns the name of its snapshot.
     pub(super) async fn unpack_artifact(&self, artifact: &ArchivedImage, lease: &str) -> Result<String, RuntimeError> {
         for written in self.write_layers(artifact, lease).into_iter().flatten() {
-            joined(written).await?;
+            wait_for_write(written).await?;
         }
         let id = artifact.diff_ids.first().cloned().unwrap_or_default();
-        self.unpack(&Layer { content: Content::Files(artifact), chain_id: &id, parent: "" }, lease).await?;
+        self.unpack(&Layer { content: LayerContent::Files(artifact), chain_id: &id, parent: "" }, lease).await?;
         Ok(id)
     }
 
@@ -30,9 +31,10 @@ impl Containerd {
         let directory = layers(snapshot).into_iter().next();
         let directory = directory.ok_or_else(|| RuntimeError::Invalid("a new snapshot has no directory".to_owned()))?;
         for (name, blob) in artifact.files.iter().zip(&artifact.layers) {
-            let written = tokio::time::timeout(patience(blob.size), self.write_file(blob, &directory.join(name))).await;
-            let late = |_| RuntimeError::Timeout { operation: "unpack", object: name.clone() };
-            written.map_err(late)??;
+            let written =
+                tokio::time::timeout(transfer_timeout(blob.size), self.write_file(blob, &directory.join(name))).await;
+            let timed_out = |_| RuntimeError::Timeout { operation: "unpack", object: name.clone() };
+            written.map_err(timed_out)??;
         }
         Ok(())
     }
@@ -43,9 +45,9 @@ impl Containerd {
         let mut file = tokio::fs::File::create(path).await.map_err(failed)?;
         let (operation, digest) = ("read content", &blob.digest);
         let request = ReadContentRequest { digest: digest.clone(), offset: 0, size: 0 };
-        let mut pieces = call(operation, digest, CALL, self.content().read(ours(request))).await?;
-        while let Some(piece) = pieces.message().await.map_err(|status| refused(operation, digest, status))? {
-            file.write_all(&piece.data).await.map_err(failed)?;
+        let mut chunks = call(operation, digest, CALL_TIMEOUT, self.content().read(namespaced(request))).await?;
+        while let Some(chunk) = chunks.message().await.map_err(|status| status_error(operation, digest, status))? {
+            file.write_all(&chunk.data).await.map_err(failed)?;
         }
         file.flush().await.map_err(failed)
     }

@@ -1,4 +1,4 @@
-//! The connection to containerd, and how its answers become ours.
+//! The gRPC connection to containerd and the conversion of its errors.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,56 +16,56 @@ use containerd_client::services::v1::version_client::VersionClient;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
-use xebec_node_plan::reclaim::StoredImage;
-use xebec_node_plan::resources::Limits;
-use xebec_node_plan::runtimes::Runtimes;
+use xebec_node_host::keyed_locks::KeyedLocks;
+use xebec_node_host::layout::Layout;
+use xebec_node_plan::images::gc::StoredImage;
+use xebec_node_plan::resources::CgroupLimits;
+use xebec_node_plan::sandbox::runtimes::Runtimes;
 
 use super::apparmor::Profiles;
 use super::handlers;
 use super::image_mounts::is_mounted;
 use super::imports::Imports;
 use super::runtime::{
-    ContainerInfo, ContainerSpec, Created, DiskUse, ExecSession, ExecSpec, Image, Owner, PodUsers, Runtime,
-    RuntimeError, StoredContent, TaskEnd,
+    ContainerInfo, ContainerOwner, ContainerSpec, Created, DiskUsage, ExecSession, ExecSpec, Image, PodUserNamespace,
+    Runtime, RuntimeError, StoredContent, TaskExit,
 };
-use crate::config::Layout;
-use crate::images::ImageArchive;
-use crate::keyed_locks::KeyedLocks;
+use crate::image_format::ImageArchive;
 use crate::unix_socket::connector;
 
-/// containerd's namespace for what is ours.
+/// The agent's containerd namespace.
 pub(super) const NAMESPACE: &str = "xebec";
-/// How long an ordinary call may take. A loaded machine needs seconds for `tasks.create`; less would fail starts that succeed.
-pub(super) const CALL: Duration = Duration::from_secs(30);
-/// How long moving a layer may take.
-pub(super) const TRANSFER: Duration = Duration::from_secs(600);
+/// Timeout of an ordinary call. A loaded machine needs seconds for `tasks.create`; a shorter timeout would fail starts
+/// that would succeed.
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for transferring a layer.
+pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// containerd sends no larger answers.
-const LARGEST: usize = 16 << 20;
-/// A connection over which nothing comes is asked for a sign of life after this. containerd ends those that ask every five minutes or
+/// Maximum size of a containerd response.
+const MAX_MESSAGE_SIZE: usize = 16 << 20;
+/// Interval of keep-alive pings on an idle connection. containerd closes connections that ping every five minutes or
 /// more often.
-const KEEP_ALIVE: Duration = Duration::from_secs(360);
-/// Without an answer to that within this, it is dead.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(60);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(360);
+/// The connection is considered dead if a ping is not answered within this time.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How containers are made.
+/// Settings for creating containers.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The OCI runtime.
     pub runtime: PathBuf,
     /// Where the OCI runtime keeps its state.
     pub runtime_root: PathBuf,
-    /// FIFOs of commands.
+    /// Directory for the FIFOs of exec sessions.
     pub exec_dir: PathBuf,
-    /// Seccomp profiles of the node's own.
+    /// Directory of the node's seccomp profiles.
     pub profiles: PathBuf,
-    /// The snapshotter.
     pub snapshotter: String,
 }
 
 impl Settings {
-    /// Those of a node that keeps its things there.
-    pub(crate) fn within(layout: &Layout, runtime: PathBuf) -> Settings {
+    /// Returns the settings for a node with this data directory layout.
+    pub(crate) fn from_layout(layout: &Layout, runtime: PathBuf) -> Settings {
         Settings {
             runtime,
             runtime_root: layout.runtime_root(),
@@ -76,7 +76,7 @@ impl Settings {
     }
 }
 
-/// containerd, over its native API. Cheap to clone; reconnects by itself.
+/// A client of containerd's native API. Cheap to clone; reconnects automatically.
 #[derive(Clone, Debug)]
 pub struct Containerd {
     channel: Channel,
@@ -88,7 +88,7 @@ pub struct Containerd {
 }
 
 impl Containerd {
-    /// Connects to the socket; fails if nobody listens.
+    /// Connects to the socket; fails if containerd is not listening.
     pub async fn connect(address: &Path, settings: Settings) -> Result<Containerd, RuntimeError> {
         let connect = tokio::time::timeout(Duration::from_secs(5), channel(address));
         let channel = match connect.await {
@@ -105,11 +105,11 @@ impl Containerd {
     }
 
     pub(super) fn tasks(&self) -> TasksClient<Channel> {
-        TasksClient::new(self.channel.clone()).max_decoding_message_size(LARGEST)
+        TasksClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
     }
 
     pub(super) fn containers(&self) -> ContainersClient<Channel> {
-        ContainersClient::new(self.channel.clone()).max_decoding_message_size(LARGEST)
+        ContainersClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
     }
 
     pub(super) fn snapshots(&self) -> SnapshotsClient<Channel> {
@@ -117,11 +117,11 @@ impl Containerd {
     }
 
     pub(super) fn content(&self) -> ContentClient<Channel> {
-        ContentClient::new(self.channel.clone()).max_decoding_message_size(LARGEST)
+        ContentClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
     }
 
     pub(super) fn image_store(&self) -> ImagesClient<Channel> {
-        ImagesClient::new(self.channel.clone()).max_decoding_message_size(LARGEST)
+        ImagesClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
     }
 
     pub(super) fn diff(&self) -> DiffClient<Channel> {
@@ -140,27 +140,28 @@ impl Containerd {
 async fn channel(address: &Path) -> Result<Channel, tonic::transport::Error> {
     // The name is never resolved.
     let endpoint = Endpoint::from_static("http://containerd");
-    let endpoint = endpoint.http2_keep_alive_interval(KEEP_ALIVE).keep_alive_timeout(SIGN_OF_LIFE);
+    let endpoint = endpoint.http2_keep_alive_interval(KEEP_ALIVE_INTERVAL).keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     endpoint.connect_with_connector(connector(address.to_owned())).await
 }
 
-/// A request in our namespace.
-pub(super) fn ours<T>(message: T) -> Request<T> {
+/// Wraps a message in a request for the agent's namespace.
+pub(super) fn namespaced<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("containerd-namespace", MetadataValue::<Ascii>::from_static(NAMESPACE));
     request
 }
 
-/// A request in our namespace, whose results the lease keeps from being collected.
+/// Wraps a message in a request for the agent's namespace, with a lease that protects its results from garbage
+/// collection.
 pub(super) fn leased<T>(message: T, lease: &str) -> Request<T> {
-    let mut request = ours(message);
+    let mut request = namespaced(message);
     if let Ok(value) = lease.parse::<MetadataValue<Ascii>>() {
         request.metadata_mut().insert("containerd-lease", value);
     }
     request
 }
 
-/// Awaits a call with its deadline, and names what failed.
+/// Awaits a call with a timeout, and adds the operation and object to any error.
 pub(super) async fn call<T>(
     operation: &'static str,
     object: &str,
@@ -170,11 +171,11 @@ pub(super) async fn call<T>(
     match tokio::time::timeout(deadline, call).await {
         Err(_) => Err(RuntimeError::Timeout { operation, object: object.to_owned() }),
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(refused(operation, object, status)),
+        Ok(Err(status)) => Err(status_error(operation, object, status)),
     }
 }
 
-pub(super) fn refused(operation: &'static str, object: &str, status: Status) -> RuntimeError {
+pub(super) fn status_error(operation: &'static str, object: &str, status: Status) -> RuntimeError {
     match status.code() {
         Code::NotFound => RuntimeError::NotFound { operation, object: object.to_owned() },
         Code::Unavailable | Code::Cancelled => unavailable(operation, status),
@@ -187,8 +188,8 @@ fn unavailable(operation: &'static str, status: Status) -> RuntimeError {
     RuntimeError::Unavailable { operation, source: Box::new(status) }
 }
 
-/// What was to be removed is not there: as good as removed.
-pub(super) fn gone_is_done(result: Result<(), RuntimeError>) -> Result<(), RuntimeError> {
+/// Treats NotFound from a deletion as success.
+pub(super) fn ignore_not_found(result: Result<(), RuntimeError>) -> Result<(), RuntimeError> {
     match result {
         Err(error) if error.is_not_found() => Ok(()),
         other => other,
@@ -199,8 +200,8 @@ pub(super) fn gone_is_done(result: Result<(), RuntimeError>) -> Result<(), Runti
 impl Runtime for Containerd {
     async fn version(&self) -> Result<String, RuntimeError> {
         let mut client = VersionClient::new(self.channel.clone());
-        let answer = call("ask the version of", "containerd", Duration::from_secs(3), client.version(())).await?;
-        Ok(format!("containerd://{}", answer.version.split(['~', '+']).next().unwrap_or_default()))
+        let response = call("get the version of", "containerd", Duration::from_secs(3), client.version(())).await?;
+        Ok(format!("containerd://{}", response.version.split(['~', '+']).next().unwrap_or_default()))
     }
 
     fn handlers(&self) -> &Runtimes {
@@ -221,7 +222,7 @@ impl Runtime for Containerd {
     }
 
     async fn abandon_imports(&self) -> Result<(), RuntimeError> {
-        self.delete_left_imports().await
+        self.delete_abandoned_imports().await
     }
 
     async fn pulled_content(
@@ -234,28 +235,28 @@ impl Runtime for Containerd {
     }
 
     async fn remove_image(&self, name: &str) -> Result<(), RuntimeError> {
-        gone_is_done(self.delete_image(name).await)
+        ignore_not_found(self.delete_image(name).await)
     }
 
     async fn mount_image(
         &self,
         id: &str,
-        owner: &Owner,
+        owner: &ContainerOwner,
         image: &Image,
-        at: &Path,
-        users: Option<&PodUsers>,
+        mount_point: &Path,
+        users: Option<&PodUserNamespace>,
     ) -> Result<(), RuntimeError> {
-        self.mount_view(id, owner, image, at, users).await
+        self.mount_view(id, owner, image, mount_point, users).await
     }
 
-    fn has_mounted(&self, at: &Path) -> bool {
-        is_mounted(at)
+    fn has_mounted(&self, mount_point: &Path) -> bool {
+        is_mounted(mount_point)
     }
 
     async fn create(&self, spec: &ContainerSpec) -> Result<Created, RuntimeError> {
         let created = self.create_container(spec).await;
         if created.is_err() {
-            // Half of it may exist; the next attempt starts from nothing.
+            // Remove what was partially created, so that the next attempt starts clean.
             if let Err(error) = self.delete_container(&spec.id).await {
                 tracing::debug!(id = %spec.id, %error, "cannot clean up after a failed creation");
             }
@@ -267,12 +268,12 @@ impl Runtime for Containerd {
         self.start_task(id).await
     }
 
-    async fn wait(&self, id: &str) -> Result<TaskEnd, RuntimeError> {
+    async fn wait(&self, id: &str) -> Result<TaskExit, RuntimeError> {
         self.wait_task(id, "").await
     }
 
     async fn kill(&self, id: &str, signal: u32) -> Result<(), RuntimeError> {
-        gone_is_done(self.kill_process(id, "", signal).await)
+        ignore_not_found(self.kill_process(id, "", signal).await)
     }
 
     async fn delete(&self, id: &str) -> Result<(), RuntimeError> {
@@ -285,8 +286,8 @@ impl Runtime for Containerd {
 
     async fn exec(&self, id: &str, spec: &ExecSpec) -> Result<ExecSession, RuntimeError> {
         let (this, object, spec) = (self.clone(), id.to_owned(), spec.clone());
-        // A caller that stops waiting (a probe whose time is up) must not leave half a command behind: what was begun is
-        // finished, finds nobody, and is then killed and deleted by its driver.
+        // Spawned so that a cancelled caller (such as a timed-out probe) leaves no half-started exec: the start
+        // completes, and the driver then sees the dropped session and kills and deletes the process.
         let started = tokio::spawn(async move { this.start_exec(&object, &spec).await });
         started
             .await
@@ -297,11 +298,11 @@ impl Runtime for Containerd {
         self.close_stdin(id, "").await
     }
 
-    async fn update(&self, id: &str, limits: &Limits) -> Result<(), RuntimeError> {
+    async fn update(&self, id: &str, limits: &CgroupLimits) -> Result<(), RuntimeError> {
         self.update_task(id, limits).await
     }
 
-    async fn disk_use(&self, id: &str) -> Result<DiskUse, RuntimeError> {
+    async fn disk_use(&self, id: &str) -> Result<DiskUsage, RuntimeError> {
         self.snapshot_usage(id).await
     }
 

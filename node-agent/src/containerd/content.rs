@@ -1,4 +1,4 @@
-//! Content on its way into containerd's store: from an archive on this machine, or from a registry.
+//! Writes blobs into containerd's content store, from a local archive or a registry.
 
 use std::collections::HashMap;
 use std::io::{Read, Seek, SeekFrom};
@@ -15,22 +15,23 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Response, Status};
 
-use super::client::{CALL, Containerd, TRANSFER, call, gone_is_done, leased, ours};
+use super::client::{CALL_TIMEOUT, Containerd, TRANSFER_TIMEOUT, call, ignore_not_found, leased, namespaced};
 use super::runtime::RuntimeError;
-use crate::images::{Blob, BlobLocation, Pieces};
+use crate::image_format::{Blob, BlobLocation, ChunkStream};
 
-/// Bytes of one message to the content store.
-const CHUNK: usize = 1 << 20;
-/// Bytes a second below which a layer has no prospect of coming.
-const SLOWEST: u64 = 64 << 10;
+/// Bytes per message to the content store.
+const CHUNK_SIZE: usize = 1 << 20;
+/// The lowest transfer rate, in bytes per second, that the timeout allows for.
+const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
 
-/// How long moving a blob may take.
-pub(super) fn patience(size: u64) -> Duration {
-    TRANSFER + Duration::from_secs(size / SLOWEST)
+/// Returns the timeout for transferring a blob of this size.
+pub(super) fn transfer_timeout(size: u64) -> Duration {
+    TRANSFER_TIMEOUT + Duration::from_secs(size / MIN_BYTES_PER_SECOND)
 }
 
 impl Containerd {
-    /// Stores content, unless it is there; its labels are set either way. Images share layers: of several that want one, one fetches it.
+    /// Stores a blob unless it exists, and sets its labels either way. If several images need the same layer at once,
+    /// only one fetches it.
     pub(super) async fn write_blob(
         &self,
         blob: &Blob,
@@ -39,11 +40,11 @@ impl Containerd {
     ) -> Result<(), RuntimeError> {
         let _lock = self.locks.lock(&lock_name(blob)).await;
         let request = leased(InfoRequest { digest: blob.digest.clone() }, lease);
-        match call("find content", &blob.digest, CALL, self.content().info(request)).await {
+        match call("find content", &blob.digest, CALL_TIMEOUT, self.content().info(request)).await {
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
             Ok(_) => {
-                self.hold("content", &blob.digest, lease).await?;
+                self.add_to_lease("content", &blob.digest, lease).await?;
                 return if labels.is_empty() { Ok(()) } else { self.label(blob, labels, lease).await };
             }
         }
@@ -51,18 +52,20 @@ impl Containerd {
         let written = self.write(blob, &reference, labels, lease).await;
         if written.is_err() {
             let abort = leased(AbortRequest { r#ref: reference }, lease);
-            if let Err(error) = gone_is_done(call("abort", &blob.digest, CALL, self.content().abort(abort)).await) {
-                tracing::debug!(%error, "half a blob stays until its lease ends");
+            if let Err(error) =
+                ignore_not_found(call("abort write of", &blob.digest, CALL_TIMEOUT, self.content().abort(abort)).await)
+            {
+                tracing::debug!(%error, "failed to abort a partial blob; it remains until its lease expires");
             }
         }
         written
     }
 
-    /// Keeps what is there already from being collected while the lease lasts.
-    pub(super) async fn hold(&self, kind: &str, id: &str, lease: &str) -> Result<(), RuntimeError> {
+    /// Adds an existing resource to the lease, which protects it from garbage collection.
+    pub(super) async fn add_to_lease(&self, kind: &str, id: &str, lease: &str) -> Result<(), RuntimeError> {
         let resource = Some(Resource { id: id.to_owned(), r#type: kind.to_owned() });
-        let request = ours(AddResourceRequest { id: lease.to_owned(), resource });
-        call("keep", id, CALL, self.leases().add_resource(request)).await
+        let request = namespaced(AddResourceRequest { id: lease.to_owned(), resource });
+        call("add to lease", id, CALL_TIMEOUT, self.leases().add_resource(request)).await
     }
 
     async fn write(
@@ -74,22 +77,22 @@ impl Containerd {
     ) -> Result<(), RuntimeError> {
         let (sender, requests) = mpsc::channel(2);
         let upload = Upload { reference: reference.to_owned(), blob: blob.clone(), offset: 0, labels, sender };
-        let feeding = AbortOnDropHandle::new(match &blob.location {
+        let uploading = AbortOnDropHandle::new(match &blob.location {
             BlobLocation::Remote(source) => tokio::spawn(upload.fetch(source.0.fetch(&blob.digest, blob.size))),
             BlobLocation::Bytes(_) | BlobLocation::File(..) => tokio::task::spawn_blocking(move || upload.copy()),
         });
-        let answered = async {
-            let mut answers = self.content().write(leased(ReceiverStream::new(requests), lease)).await?.into_inner();
-            while let Some(_answer) = answers.message().await? {}
+        let completed = async {
+            let mut responses = self.content().write(leased(ReceiverStream::new(requests), lease)).await?.into_inner();
+            while let Some(_response) = responses.message().await? {}
             Ok::<_, Status>(Response::new(()))
         };
-        match call("write content", &blob.digest, patience(blob.size), answered).await {
+        match call("write content", &blob.digest, transfer_timeout(blob.size), completed).await {
             Err(RuntimeError::Refused { source, .. }) if source.code() == Code::AlreadyExists => {
-                return self.hold("content", &blob.digest, lease).await;
+                return self.add_to_lease("content", &blob.digest, lease).await;
             }
             other => other?,
         }
-        feeding.await.unwrap_or_else(|error| Err(RuntimeError::Invalid(format!("cannot store content: {error}"))))
+        uploading.await.unwrap_or_else(|error| Err(RuntimeError::Invalid(format!("cannot store content: {error}"))))
     }
 
     async fn label(&self, blob: &Blob, labels: HashMap<String, String>, lease: &str) -> Result<(), RuntimeError> {
@@ -98,12 +101,14 @@ impl Containerd {
             info: Some(Info { digest: blob.digest.clone(), labels, ..Info::default() }),
             update_mask: Some(FieldMask { paths }),
         };
-        call("label content", &blob.digest, CALL, self.content().update(leased(request, lease))).await.map(|_| ())
+        call("label content", &blob.digest, CALL_TIMEOUT, self.content().update(leased(request, lease)))
+            .await
+            .map(|_| ())
     }
 }
 
-/// Sends a blob piece by piece; the last message commits it, if its digest is right. A receiver that is gone has told its reason on the other
-/// side of the call.
+/// Sends a blob in chunks. The last message commits it if the digest matches. If the receiver is dropped, the gRPC call
+/// reports the error.
 struct Upload {
     reference: String,
     blob: Blob,
@@ -117,10 +122,10 @@ impl Upload {
         let failed = |source| RuntimeError::Io { operation: "read", path: path(&self.blob), source };
         let mut reader = open(&self.blob).map_err(failed)?;
         loop {
-            let mut chunk = Vec::with_capacity(CHUNK);
-            let read = reader.by_ref().take(CHUNK as u64).read_to_end(&mut chunk);
+            let mut chunk = Vec::with_capacity(CHUNK_SIZE);
+            let read = reader.by_ref().take(CHUNK_SIZE as u64).read_to_end(&mut chunk);
             read.map_err(|source| RuntimeError::Io { operation: "read", path: path(&self.blob), source })?;
-            let message = if chunk.is_empty() { self.commit() } else { self.piece(chunk) };
+            let message = if chunk.is_empty() { self.commit() } else { self.write_request(chunk) };
             let is_last = message.action == WriteAction::Commit as i32;
             if self.sender.blocking_send(message).is_err() || is_last {
                 return Ok(());
@@ -128,10 +133,10 @@ impl Upload {
         }
     }
 
-    async fn fetch(mut self, mut pieces: Pieces) -> Result<(), RuntimeError> {
-        while let Some(piece) = pieces.next().await {
+    async fn fetch(mut self, mut chunks: ChunkStream) -> Result<(), RuntimeError> {
+        while let Some(piece) = chunks.next().await {
             let piece = piece.map_err(|source| RuntimeError::Fetch { digest: self.blob.digest.clone(), source })?;
-            let message = self.piece(piece);
+            let message = self.write_request(piece);
             if self.sender.send(message).await.is_err() {
                 return Ok(());
             }
@@ -141,9 +146,9 @@ impl Upload {
         Ok(())
     }
 
-    fn piece(&mut self, data: Vec<u8>) -> WriteContentRequest {
+    fn write_request(&mut self, data: Vec<u8>) -> WriteContentRequest {
         let offset = self.offset;
-        self.offset += i64::try_from(data.len()).expect("a small piece");
+        self.offset += i64::try_from(data.len()).expect("a chunk's length fits in i64");
         WriteContentRequest { data, ..self.message(WriteAction::Write, offset) }
     }
 
@@ -163,7 +168,8 @@ impl Upload {
     }
 }
 
-/// Any registry can claim the digest of a popular layer and then send it slowly. Only its own images wait for that.
+/// The lock name includes the registry, so a registry that claims a popular layer's digest and sends it slowly delays
+/// only pulls from itself.
 fn lock_name(blob: &Blob) -> String {
     match &blob.location {
         BlobLocation::Remote(source) => format!("{}@{}", source.0.registry(), blob.digest),

@@ -1,7 +1,7 @@
-//! Commands run in containers.
+//! Runs commands in containers (exec).
 //!
-//! One task drives a command: it moves bytes between the session's queues and the command's FIFOs, and reports the exit code
-//! after the last byte. When the caller drops the session, the command is killed.
+//! One task drives each command: it copies bytes between the session's queues and the command's FIFOs, and reports the
+//! exit code after the last byte. If the caller drops the session, the command is killed.
 
 use std::path::{Path, PathBuf};
 
@@ -12,14 +12,14 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 
-use super::apparmor::DEFAULT;
-use super::client::{CALL, Containerd, call, gone_is_done, ours};
+use super::apparmor::DEFAULT_PROFILE;
+use super::client::{CALL_TIMEOUT, Containerd, call, ignore_not_found, namespaced};
 use super::fifo::{Fifo, make_fifo, open_sender};
 use super::options::oci;
-use super::runtime::{ExecInput, ExecOutput, ExecSession, ExecSpec, RuntimeError, TaskEnd};
+use super::runtime::{ExecInput, ExecOutput, ExecSession, ExecSpec, RuntimeError, TaskExit};
 
-/// Chunks that wait in each direction.
-const QUEUE: usize = 16;
+/// Number of chunks queued in each direction.
+const QUEUE_LEN: usize = 16;
 const SIGKILL: u32 = 9;
 
 impl Containerd {
@@ -29,32 +29,32 @@ impl Containerd {
         let process = self.exec_process(id, spec).await?;
         let request = pipes.request(id, &exec_id, spec, &process);
         let started = async {
-            call("exec in", id, CALL, self.tasks().exec(ours(request))).await?;
+            call("exec in", id, CALL_TIMEOUT, self.tasks().exec(namespaced(request))).await?;
             let start = StartRequest { container_id: id.to_owned(), exec_id: exec_id.clone() };
-            call("exec in", id, CALL, self.tasks().start(ours(start))).await
+            call("exec in", id, CALL_TIMEOUT, self.tasks().start(namespaced(start))).await
         };
         if let Err(error) = started.await {
-            self.forget_exec(id, &exec_id).await;
+            self.delete_exec(id, &exec_id).await;
             return Err(error);
         }
-        let (input, inputs) = mpsc::channel(QUEUE);
-        let (outputs, output) = mpsc::channel(QUEUE);
-        let driver = Driver { client: self.clone(), id: id.to_owned(), exec_id, pipes, outputs };
+        let (input, inputs) = mpsc::channel(QUEUE_LEN);
+        let (outputs, output) = mpsc::channel(QUEUE_LEN);
+        let driver = ExecDriver { client: self.clone(), id: id.to_owned(), exec_id, pipes, outputs };
         tokio::spawn(driver.run(inputs));
         Ok(ExecSession { input, output })
     }
 
-    /// The container's own process, with other arguments.
+    /// Returns the container's process spec with the arguments replaced.
     async fn exec_process(&self, id: &str, spec: &ExecSpec) -> Result<Value, RuntimeError> {
-        let request = ours(GetContainerRequest { id: id.to_owned() });
-        let answer = call("find container", id, CALL, self.containers().get(request)).await?;
-        let any = answer.container.and_then(|container| container.spec).unwrap_or_default();
+        let request = namespaced(GetContainerRequest { id: id.to_owned() });
+        let response = call("find container", id, CALL_TIMEOUT, self.containers().get(request)).await?;
+        let any = response.container.and_then(|container| container.spec).unwrap_or_default();
         let mut oci: Value = serde_json::from_slice(&any.value).unwrap_or_default();
         let mut process = oci["process"].take();
         process["args"] = json!(spec.command);
         process["terminal"] = json!(spec.tty);
-        // Without the profile the command could not be run either.
-        if process["apparmorProfile"] == DEFAULT {
+        // The exec would fail if the default profile were no longer loaded.
+        if process["apparmorProfile"] == DEFAULT_PROFILE {
             self.apparmor.has_default().await.map_err(RuntimeError::Invalid)?;
         }
         if spec.tty
@@ -65,11 +65,12 @@ impl Containerd {
         Ok(process)
     }
 
-    async fn forget_exec(&self, id: &str, exec_id: &str) {
+    async fn delete_exec(&self, id: &str, exec_id: &str) {
         let request = DeleteProcessRequest { container_id: id.to_owned(), exec_id: exec_id.to_owned() };
-        let deleted = call("delete command in", id, CALL, self.tasks().delete_process(ours(request))).await;
-        if let Err(error) = gone_is_done(deleted.map(|_| ())) {
-            tracing::debug!(%error, "a command's process could not be deleted");
+        let deleted =
+            call("delete exec process in", id, CALL_TIMEOUT, self.tasks().delete_process(namespaced(request))).await;
+        if let Err(error) = ignore_not_found(deleted.map(|_| ())) {
+            tracing::debug!(%error, "failed to delete an exec process");
         }
     }
 }
@@ -115,12 +116,12 @@ impl Pipes {
 impl Drop for Pipes {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.directory) {
-            tracing::debug!(%error, "the pipes of a command could not be removed");
+            tracing::debug!(%error, "failed to remove the FIFOs of an exec process");
         }
     }
 }
 
-struct Driver {
+struct ExecDriver {
     client: Containerd,
     id: String,
     exec_id: String,
@@ -128,32 +129,36 @@ struct Driver {
     outputs: mpsc::Sender<ExecOutput>,
 }
 
-impl Driver {
+impl ExecDriver {
     async fn run(mut self, inputs: mpsc::Receiver<ExecInput>) {
         let (client, id, exec_id) = (self.client.clone(), self.id.clone(), self.exec_id.clone());
         let end = client.wait_task(&id, &exec_id);
         tokio::pin!(end);
-        let feeder =
-            Feeder { client: client.clone(), id: id.clone(), exec_id: exec_id.clone(), stdin: self.pipes.stdin.take() };
-        let feeding = tokio::spawn(feeder.run(inputs));
+        let forwarder = InputForwarder {
+            client: client.clone(),
+            id: id.clone(),
+            exec_id: exec_id.clone(),
+            stdin: self.pipes.stdin.take(),
+        };
+        let forwarding = tokio::spawn(forwarder.run(inputs));
         let end = self.pump_until(&mut end).await;
-        feeding.abort();
-        if let Err(error) = self.pump_rest().await {
-            tracing::debug!(%error, "what a command said last cannot be read");
+        forwarding.abort();
+        if let Err(error) = self.drain().await {
+            tracing::debug!(%error, "failed to read the remaining output of an exec process");
         }
         let last = match end {
             Err(error) if error.is_transient() => ExecOutput::Lost,
             end => ExecOutput::Exited(end.map_or(255, |end| end.code)),
         };
-        // Nobody may be listening any more; then nobody misses the exit code.
+        // The receiver may be gone, in which case the exit code is not needed.
         self.outputs.send(last).await.ok();
-        client.forget_exec(&id, &exec_id).await;
+        client.delete_exec(&id, &exec_id).await;
     }
 
     async fn pump_until(
         &mut self,
-        end: &mut (impl Future<Output = Result<TaskEnd, RuntimeError>> + Unpin),
-    ) -> Result<TaskEnd, RuntimeError> {
+        end: &mut (impl Future<Output = Result<TaskExit, RuntimeError>> + Unpin),
+    ) -> Result<TaskExit, RuntimeError> {
         loop {
             let output = tokio::select! {
                 end = &mut *end => return end,
@@ -172,15 +177,15 @@ impl Driver {
         }
     }
 
-    /// Ends early when nobody listens.
-    async fn pump_rest(&mut self) -> std::io::Result<()> {
-        while let Some(bytes) = self.pipes.stdout.rest().await? {
+    /// Forwards the remaining output; returns early if the receiver is gone.
+    async fn drain(&mut self) -> std::io::Result<()> {
+        while let Some(bytes) = self.pipes.stdout.read_remaining().await? {
             let output = ExecOutput::Stdout(Bytes::copy_from_slice(bytes));
             if self.outputs.send(output).await.is_err() {
                 return Ok(());
             }
         }
-        while let Some(bytes) = self.pipes.stderr.rest().await? {
+        while let Some(bytes) = self.pipes.stderr.read_remaining().await? {
             let output = ExecOutput::Stderr(Bytes::copy_from_slice(bytes));
             if self.outputs.send(output).await.is_err() {
                 return Ok(());
@@ -190,21 +195,21 @@ impl Driver {
     }
 
     async fn kill(&self) {
-        if let Err(error) = gone_is_done(self.client.kill_process(&self.id, &self.exec_id, SIGKILL).await) {
-            tracing::debug!(%error, "an abandoned command could not be killed");
+        if let Err(error) = ignore_not_found(self.client.kill_process(&self.id, &self.exec_id, SIGKILL).await) {
+            tracing::debug!(%error, "failed to kill an abandoned exec process");
         }
     }
 }
 
-/// Gives the command what it is sent.
-struct Feeder {
+/// Forwards the session's input to the command.
+struct InputForwarder {
     client: Containerd,
     id: String,
     exec_id: String,
     stdin: Option<pipe::Sender>,
 }
 
-impl Feeder {
+impl InputForwarder {
     async fn run(mut self, mut inputs: mpsc::Receiver<ExecInput>) {
         while let Some(input) = inputs.recv().await {
             let done = match input {
@@ -213,7 +218,7 @@ impl Feeder {
                 ExecInput::Resize { width, height } => self.resize(width, height).await,
             };
             if let Err(error) = done {
-                tracing::debug!(%error, "a command's input was not delivered");
+                tracing::debug!(%error, "failed to deliver input to an exec process");
             }
         }
     }
@@ -224,7 +229,7 @@ impl Feeder {
         stdin.write_all(bytes).await.map_err(|source| RuntimeError::Io { operation: "write to", path: path(), source })
     }
 
-    /// The shim holds the pipe open as well: both ends have to be closed.
+    /// The shim also holds the pipe open, so both write ends must be closed.
     async fn close(&mut self) -> Result<(), RuntimeError> {
         if self.stdin.take().is_none() {
             return Ok(());

@@ -1,8 +1,9 @@
-//! A runtime that only remembers: the one fake of containerd.
+//! An in-memory runtime: the only fake of containerd.
 //!
-//! It keeps the promises of [`Runtime`]: identifiers are unique, only what was created can be started, waiting lasts until the end, content
-//! is what its digest says, SIGKILL always ends and SIGTERM ends unless the container is stubborn, deletion of nothing is success. It can be
-//! away, as containerd is while it is started again; then every call fails as the real one's calls do, and waits are cut short.
+//! It upholds the contract of [`Runtime`]: IDs are unique, only created containers can start, `wait` blocks until exit,
+//! content matches its digest, SIGKILL always terminates, SIGTERM terminates unless it is set to be ignored, and
+//! deleting a missing object succeeds. It can be made unavailable, like a restarting containerd; then every call fails
+//! as it would with the real one, and waits are interrupted.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,137 +14,145 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, watch};
-use xebec_node_plan::image::Origin;
-use xebec_node_plan::moment::Moment;
-use xebec_node_plan::process::ImageConfig;
-use xebec_node_plan::reclaim::StoredImage;
-use xebec_node_plan::resources::Limits;
-use xebec_node_plan::runtimes::{Runner, Runtimes};
-use xebec_node_plan::security::User;
+use xebec_node_plan::container::process::ImageConfig;
+use xebec_node_plan::container::security::User;
+use xebec_node_plan::images::PullRecord;
+use xebec_node_plan::images::gc::StoredImage;
+use xebec_node_plan::resources::CgroupLimits;
+use xebec_node_plan::sandbox::runtimes::{ContainerRunner, Runtimes};
+use xebec_node_plan::unix_millis::UnixMillis;
 
 use super::runtime::{
-    ContainerInfo, ContainerSpec, Created, DiskUse, ExecOutput, ExecSession, ExecSpec, Image, Owner, PodUsers, Runtime,
-    RuntimeError, StoredContent, TaskEnd, TaskState,
+    ContainerInfo, ContainerOwner, ContainerSpec, Created, DiskUsage, ExecOutput, ExecSession, ExecSpec, Image,
+    PodUserNamespace, Runtime, RuntimeError, StoredContent, TaskExit, TaskState,
 };
-use crate::images::{Blob, BlobLocation, ImageArchive};
+use crate::image_format::{Blob, BlobLocation, ImageArchive};
 
 const SIGKILL: u32 = 9;
-/// Of a large blob no more than about this is remembered.
-const KEPT: usize = 1 << 20;
-/// What is seen of a mounted image.
-const MOUNTED: &str = "image";
+/// Approximate maximum number of bytes stored per blob.
+const MAX_STORED_BYTES: usize = 1 << 20;
+/// Name of the marker file in a mounted image.
+const MOUNT_MARKER: &str = "image";
 
 struct Container {
     spec: ContainerSpec,
     pid: u32,
     started: bool,
-    end: watch::Sender<Option<TaskEnd>>,
+    end: watch::Sender<Option<TaskExit>>,
 }
 
 #[derive(Default)]
-struct World {
-    images: BTreeMap<String, Option<Origin>>,
-    /// What images consist of, by their names and digests.
+struct FakeState {
+    images: BTreeMap<String, Option<PullRecord>>,
+    /// Blobs by image name and digest.
     content: BTreeMap<(String, String), Vec<u8>>,
     containers: BTreeMap<String, Container>,
     last_pid: u32,
-    stubborn: bool,
-    refuses: bool,
+    ignores_sigterm: bool,
+    fails_starts: bool,
     exec_code: i32,
     log: Vec<String>,
     written: BTreeMap<String, u64>,
 }
 
-/// The fake.
+/// An in-memory [`Runtime`] for tests.
 pub struct FakeRuntime {
-    world: Mutex<World>,
-    away: watch::Sender<bool>,
+    fake_state: Mutex<FakeState>,
+    is_down: watch::Sender<bool>,
     handlers: Runtimes,
 }
 
 impl FakeRuntime {
-    /// A runtime with these images.
+    /// Creates a runtime that has these images.
     pub fn new(images: &[&str]) -> FakeRuntime {
-        let images = images.iter().map(|name| (xebec_node_plan::image::normalize(name), None)).collect();
-        let world = World { images, last_pid: 100, ..World::default() };
-        FakeRuntime { world: Mutex::new(world), away: watch::Sender::new(false), handlers: Runtimes::default() }
+        let images = images.iter().map(|name| (xebec_node_plan::images::normalize(name), None)).collect();
+        let fake_state = FakeState { images, last_pid: 100, ..FakeState::default() };
+        FakeRuntime {
+            fake_state: Mutex::new(fake_state),
+            is_down: watch::Sender::new(false),
+            handlers: Runtimes::default(),
+        }
     }
 
-    /// The same with these runtimes.
-    pub fn with(self, handlers: Runtimes) -> FakeRuntime {
+    /// Sets the runtime handlers.
+    pub fn with_handlers(self, handlers: Runtimes) -> FakeRuntime {
         FakeRuntime { handlers, ..self }
     }
 
-    /// An image appears.
     pub fn add_image(&self, name: &str) {
-        self.lock().images.insert(xebec_node_plan::image::normalize(name), None);
+        self.lock().images.insert(xebec_node_plan::images::normalize(name), None);
     }
 
-    /// containerd goes away, or comes back.
-    pub fn set_away(&self, away: bool) {
-        self.away.send_replace(away);
+    /// Makes the runtime unavailable, or available again.
+    pub fn set_unavailable(&self, is_down: bool) {
+        self.is_down.send_replace(is_down);
     }
 
-    /// From now on containers ignore SIGTERM.
-    pub fn set_stubborn(&self) {
-        self.lock().stubborn = true;
+    /// Makes containers ignore SIGTERM from now on.
+    pub fn ignore_sigterm(&self) {
+        self.lock().ignores_sigterm = true;
     }
 
-    /// From now on no container can be started, as if none had its program.
-    pub fn refuse_starts(&self) {
-        self.lock().refuses = true;
+    /// Makes all container starts fail from now on, as if the executable were missing.
+    pub fn fail_starts(&self) {
+        self.lock().fails_starts = true;
     }
 
-    /// From now on commands end with this code.
+    /// Sets the exit code of later exec commands.
     pub fn set_exec_code(&self, code: i32) {
         self.lock().exec_code = code;
     }
 
-    /// Containers of this name have written so many bytes.
+    /// Sets the disk usage of containers with this name.
     pub fn set_written(&self, container: &str, bytes: u64) {
         self.lock().written.insert(container.to_owned(), bytes);
     }
 
-    /// A container's process ends by itself.
+    /// Simulates a container process exiting on its own.
     pub fn exit(&self, pid: u32, code: i32) {
-        let world = self.lock();
-        let container = world.containers.values().find(|container| container.pid == pid).expect("it exists");
-        container.end.send_replace(Some(TaskEnd { code, at: Timestamp::now() }));
+        let fake_state = self.lock();
+        let container =
+            fake_state.containers.values().find(|container| container.pid == pid).expect("the container exists");
+        container.end.send_replace(Some(TaskExit { code, at: Timestamp::now() }));
     }
 
-    /// From now on all content of images is other content, of the same length.
-    pub fn spoil_images(&self) {
+    /// Replaces all image content with other bytes of the same length.
+    pub fn corrupt_images(&self) {
         self.lock().content.values_mut().for_each(|bytes| bytes.fill(b'x'));
     }
 
-    /// What a container was made of.
-    pub fn spec(&self, owner: &Owner) -> ContainerSpec {
-        let world = self.lock();
-        let container = world.containers.values().find(|container| container.spec.owner == *owner).expect("it exists");
+    /// Returns the spec from which a container was created.
+    pub fn spec(&self, owner: &ContainerOwner) -> ContainerSpec {
+        let fake_state = self.lock();
+        let container = fake_state
+            .containers
+            .values()
+            .find(|container| container.spec.owner == *owner)
+            .expect("the container exists");
         container.spec.clone()
     }
 
-    /// What runs a container.
-    pub fn runner(&self, owner: &Owner) -> Runner {
+    /// Returns the runtime that runs a container.
+    pub fn runner(&self, owner: &ContainerOwner) -> ContainerRunner {
         self.spec(owner).runner
     }
 
     /// The environment of a container.
-    pub fn env(&self, owner: &Owner) -> BTreeMap<String, String> {
+    pub fn env(&self, owner: &ContainerOwner) -> BTreeMap<String, String> {
         self.spec(owner).process.env.into_iter().collect()
     }
 
-    /// What was done, in order: `create main 0`, `signal 15 main`, `delete main 0` …
+    /// Returns the operations in order: `create main 0`, `signal 15 main`, `delete main 0` …
     pub fn log(&self) -> Vec<String> {
         self.lock().log.clone()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, World> {
-        self.world.lock().unwrap()
+    fn lock(&self) -> std::sync::MutexGuard<'_, FakeState> {
+        self.fake_state.lock().unwrap()
     }
 
-    fn here(&self, operation: &'static str) -> Result<std::sync::MutexGuard<'_, World>, RuntimeError> {
-        if *self.away.borrow() { Err(unavailable(operation)) } else { Ok(self.lock()) }
+    fn lock_if_available(&self, operation: &'static str) -> Result<std::sync::MutexGuard<'_, FakeState>, RuntimeError> {
+        if *self.is_down.borrow() { Err(unavailable(operation)) } else { Ok(self.lock()) }
     }
 }
 
@@ -155,29 +164,29 @@ fn not_found(operation: &'static str, id: &str) -> RuntimeError {
     RuntimeError::NotFound { operation, object: id.to_owned() }
 }
 
-/// Fetches what is not on this machine, and looks whether it is the right content. Files are left where they are.
+/// Fetches a remote blob and verifies its digest. Local files are not read.
 async fn store(blob: &Blob) -> Result<Vec<u8>, RuntimeError> {
     let source = match &blob.location {
         BlobLocation::Remote(source) => source,
         BlobLocation::Bytes(bytes) => return Ok(bytes.clone()),
         BlobLocation::File(..) => return Ok(Vec::new()),
     };
-    let taken =
+    let fetched =
         source.0.fetch(&blob.digest, blob.size).try_fold((Sha256::new(), Vec::new()), |(hash, bytes), piece| {
             let hash = hash.chain_update(&piece);
-            std::future::ready(Ok((hash, if bytes.len() < KEPT { [bytes, piece].concat() } else { bytes })))
+            std::future::ready(Ok((hash, if bytes.len() < MAX_STORED_BYTES { [bytes, piece].concat() } else { bytes })))
         });
-    let taken = taken.await.map_err(|source| RuntimeError::Fetch { digest: blob.digest.clone(), source });
-    let (hash, bytes) = taken?;
-    let found = crate::images::digest(hash);
-    let wrong = || RuntimeError::Invalid(format!("unexpected commit digest {found}, expected {}", blob.digest));
-    if found == blob.digest { Ok(bytes) } else { Err(wrong()) }
+    let fetched = fetched.await.map_err(|source| RuntimeError::Fetch { digest: blob.digest.clone(), source });
+    let (hash, bytes) = fetched?;
+    let found = crate::image_format::digest(hash);
+    let mismatch = || RuntimeError::Invalid(format!("unexpected commit digest {found}, expected {}", blob.digest));
+    if found == blob.digest { Ok(bytes) } else { Err(mismatch()) }
 }
 
 #[async_trait]
 impl Runtime for FakeRuntime {
     async fn version(&self) -> Result<String, RuntimeError> {
-        self.here("ask the version of").map(|_| "fake://1".to_owned())
+        self.lock_if_available("get the version of").map(|_| "fake://1".to_owned())
     }
 
     fn handlers(&self) -> &Runtimes {
@@ -185,8 +194,8 @@ impl Runtime for FakeRuntime {
     }
 
     async fn image(&self, name: &str) -> Result<Option<Image>, RuntimeError> {
-        let world = self.here("find image")?;
-        Ok(world.images.get(name).map(|origin| Image {
+        let fake_state = self.lock_if_available("find image")?;
+        Ok(fake_state.images.get(name).map(|origin| Image {
             origin: origin.clone(),
             name: name.to_owned(),
             id: origin.as_ref().map_or_else(|| format!("id of {name}"), |origin| format!("id of {}", origin.digest)),
@@ -196,14 +205,14 @@ impl Runtime for FakeRuntime {
     }
 
     async fn images(&self) -> Result<Vec<StoredImage>, RuntimeError> {
-        let stored = |(name, origin): (&String, &Option<Origin>)| StoredImage {
+        let stored = |(name, origin): (&String, &Option<PullRecord>)| StoredImage {
             name: name.clone(),
             digest: origin.as_ref().map(|origin| origin.digest.clone()).unwrap_or_default(),
             size: 1,
             is_pulled: origin.is_some(),
-            came: Moment::default(),
+            came: UnixMillis::default(),
         };
-        Ok(self.here("list")?.images.iter().map(stored).collect())
+        Ok(self.lock_if_available("list")?.images.iter().map(stored).collect())
     }
 
     async fn import(&self, archive: &ImageArchive) -> Result<Vec<String>, RuntimeError> {
@@ -213,25 +222,25 @@ impl Runtime for FakeRuntime {
             for blob in image.layers.iter().chain(&image.indexes).chain([&image.config, &image.manifest]) {
                 content.push((blob.digest.clone(), store(blob).await?));
             }
-            let mut world = self.here("import")?;
+            let mut fake_state = self.lock_if_available("import")?;
             for name in &image.names {
                 let named = content.iter().map(|(digest, bytes)| ((name.clone(), digest.clone()), bytes.clone()));
-                world.content.extend(named);
-                let known = world.images.get(name).cloned().flatten();
+                fake_state.content.extend(named);
+                let known = fake_state.images.get(name).cloned().flatten();
                 let origin = match (image.origin.clone(), known) {
-                    (Some(new), Some(known)) if known.digest == new.digest => Some(new.after(known)),
+                    (Some(new), Some(known)) if known.digest == new.digest => Some(new.merged_with(known)),
                     (new, _) => new,
                 };
-                world.images.insert(name.clone(), origin);
+                fake_state.images.insert(name.clone(), origin);
             }
             names.extend(image.names.iter().cloned());
         }
         Ok(names)
     }
 
-    /// Nothing is ever here of half an image.
+    /// The fake never holds partial imports.
     async fn abandon_imports(&self) -> Result<(), RuntimeError> {
-        self.here("abandon imports").map(drop)
+        self.lock_if_available("abandon imports").map(drop)
     }
 
     async fn pulled_content(
@@ -240,104 +249,104 @@ impl Runtime for FakeRuntime {
         digest: &str,
         offset: u64,
     ) -> Result<Option<StoredContent>, RuntimeError> {
-        let world = self.here("read content")?;
-        let is_pulled = world.images.get(image).is_some_and(Option::is_some);
-        let bytes = world.content.get(&(image.to_owned(), digest.to_owned())).filter(|_| is_pulled);
+        let fake_state = self.lock_if_available("read content")?;
+        let is_pulled = fake_state.images.get(image).is_some_and(Option::is_some);
+        let bytes = fake_state.content.get(&(image.to_owned(), digest.to_owned())).filter(|_| is_pulled);
         Ok(bytes.map(|bytes| {
-            let rest = bytes[usize::try_from(offset).expect("an offset").min(bytes.len())..].to_vec();
+            let rest = bytes[usize::try_from(offset).expect("the offset fits in usize").min(bytes.len())..].to_vec();
             StoredContent { size: bytes.len() as u64, pieces: stream::iter([Ok(rest)]).boxed() }
         }))
     }
 
     async fn remove_image(&self, name: &str) -> Result<(), RuntimeError> {
-        self.here("remove image")?.images.remove(name);
+        self.lock_if_available("remove image")?.images.remove(name);
         Ok(())
     }
 
-    /// A file tells which image it is.
+    /// Writes a marker file that contains the image name.
     async fn mount_image(
         &self,
         id: &str,
-        owner: &Owner,
+        owner: &ContainerOwner,
         image: &Image,
-        at: &Path,
-        _users: Option<&PodUsers>,
+        mount_point: &Path,
+        _users: Option<&PodUserNamespace>,
     ) -> Result<(), RuntimeError> {
-        let mut world = self.here("mount an image")?;
-        if !at.join(MOUNTED).exists() {
-            std::fs::write(at.join(MOUNTED), &image.name).expect("the directory is there");
+        let mut fake_state = self.lock_if_available("mount an image")?;
+        if !mount_point.join(MOUNT_MARKER).exists() {
+            std::fs::write(mount_point.join(MOUNT_MARKER), &image.name).expect("the directory exists");
             let spec = ContainerSpec { id: id.to_owned(), owner: owner.clone(), ..ContainerSpec::default() };
             let container = Container { spec, pid: 0, started: false, end: watch::Sender::new(None) };
-            assert!(world.containers.insert(id.to_owned(), container).is_none(), "an identifier is used once");
-            world.log.push(format!("mount {}", image.name));
+            assert!(fake_state.containers.insert(id.to_owned(), container).is_none(), "IDs are unique");
+            fake_state.log.push(format!("mount {}", image.name));
         }
         Ok(())
     }
 
-    fn has_mounted(&self, at: &Path) -> bool {
-        at.join(MOUNTED).exists()
+    fn has_mounted(&self, mount_point: &Path) -> bool {
+        mount_point.join(MOUNT_MARKER).exists()
     }
 
     async fn create(&self, spec: &ContainerSpec) -> Result<Created, RuntimeError> {
-        let mut world = self.here("create container")?;
-        assert!(!world.containers.contains_key(&spec.id), "an identifier is used once");
-        world.last_pid += 1;
-        let pid = world.last_pid;
-        world.log.push(format!("create {} {}", spec.owner.container, spec.owner.attempt));
+        let mut fake_state = self.lock_if_available("create container")?;
+        assert!(!fake_state.containers.contains_key(&spec.id), "IDs are unique");
+        fake_state.last_pid += 1;
+        let pid = fake_state.last_pid;
+        fake_state.log.push(format!("create {} {}", spec.owner.container, spec.owner.attempt));
         let container = Container { spec: spec.clone(), pid, started: false, end: watch::Sender::new(None) };
-        world.containers.insert(spec.id.clone(), container);
+        fake_state.containers.insert(spec.id.clone(), container);
         let (uid, gid) = (spec.user.uid.unwrap_or(0), spec.user.gid.unwrap_or(0));
         Ok(Created { pid, user: User { uid, gid, additional: vec![gid] } })
     }
 
     async fn start(&self, id: &str) -> Result<(), RuntimeError> {
-        let mut world = self.here("start container")?;
-        if world.refuses {
+        let mut fake_state = self.lock_if_available("start container")?;
+        if fake_state.fails_starts {
             let source = Box::new(tonic::Status::unknown("no such program"));
             return Err(RuntimeError::Refused { operation: "start", object: id.to_owned(), source });
         }
-        let container = world.containers.get_mut(id).ok_or_else(|| not_found("start container", id))?;
+        let container = fake_state.containers.get_mut(id).ok_or_else(|| not_found("start container", id))?;
         container.started = true;
         Ok(())
     }
 
-    async fn wait(&self, id: &str) -> Result<TaskEnd, RuntimeError> {
+    async fn wait(&self, id: &str) -> Result<TaskExit, RuntimeError> {
         let mut end = {
-            let world = self.here("wait for")?;
-            world.containers.get(id).ok_or_else(|| not_found("wait for", id))?.end.subscribe()
+            let fake_state = self.lock_if_available("wait for")?;
+            fake_state.containers.get(id).ok_or_else(|| not_found("wait for", id))?.end.subscribe()
         };
-        let mut away = self.away.subscribe();
+        let mut is_down = self.is_down.subscribe();
         tokio::select! {
             ended = end.wait_for(Option::is_some) => match ended {
-                Ok(ended) => Ok(ended.expect("waited for")),
+                Ok(ended) => Ok(ended.expect("the task has exited")),
                 Err(_) => Err(not_found("wait for", id)),
             },
-            _ = away.wait_for(|away| *away) => Err(unavailable("wait for")),
+            _ = is_down.wait_for(|is_down| *is_down) => Err(unavailable("wait for")),
         }
     }
 
     async fn kill(&self, id: &str, signal: u32) -> Result<(), RuntimeError> {
-        let mut world = self.here("signal")?;
-        let Some(container) = world.containers.get(id) else { return Ok(()) };
+        let mut fake_state = self.lock_if_available("signal")?;
+        let Some(container) = fake_state.containers.get(id) else { return Ok(()) };
         let name = container.spec.owner.container.clone();
-        if signal == SIGKILL || !world.stubborn {
-            let code = 128 + i32::try_from(signal).expect("a signal");
-            container.end.send_replace(Some(TaskEnd { code, at: Timestamp::now() }));
+        if signal == SIGKILL || !fake_state.ignores_sigterm {
+            let code = 128 + i32::try_from(signal).expect("signal numbers fit in i32");
+            container.end.send_replace(Some(TaskExit { code, at: Timestamp::now() }));
         }
-        world.log.push(format!("signal {signal} {name}"));
+        fake_state.log.push(format!("signal {signal} {name}"));
         Ok(())
     }
 
     async fn delete(&self, id: &str) -> Result<(), RuntimeError> {
-        let mut world = self.here("delete container")?;
-        if let Some(container) = world.containers.remove(id) {
-            world.log.push(format!("delete {} {}", container.spec.owner.container, container.spec.owner.attempt));
+        let mut fake_state = self.lock_if_available("delete container")?;
+        if let Some(container) = fake_state.containers.remove(id) {
+            fake_state.log.push(format!("delete {} {}", container.spec.owner.container, container.spec.owner.attempt));
         }
         Ok(())
     }
 
     async fn list(&self) -> Result<Vec<ContainerInfo>, RuntimeError> {
-        let world = self.here("list")?;
+        let fake_state = self.lock_if_available("list")?;
         let state = |container: &Container| match (container.started, *container.end.borrow()) {
             (_, Some(_)) => TaskState::Stopped,
             (true, None) => TaskState::Running { pid: container.pid },
@@ -349,52 +358,52 @@ impl Runtime for FakeRuntime {
             hardware: container.spec.hardware.clone(),
             state: state(container),
         };
-        Ok(world.containers.iter().map(info).collect())
+        Ok(fake_state.containers.iter().map(info).collect())
     }
 
     async fn exec(&self, id: &str, spec: &ExecSpec) -> Result<ExecSession, RuntimeError> {
         let code = {
-            let mut world = self.here("exec in")?;
-            let container = world.containers.get(id).ok_or_else(|| not_found("exec in", id))?;
+            let mut fake_state = self.lock_if_available("exec in")?;
+            let container = fake_state.containers.get(id).ok_or_else(|| not_found("exec in", id))?;
             let line = format!("exec {}: {}", container.spec.owner.container, spec.command.join(" "));
-            world.log.push(line);
-            world.exec_code
+            fake_state.log.push(line);
+            fake_state.exec_code
         };
         let (input, _inputs) = mpsc::channel(1);
         let (outputs, output) = mpsc::channel(1);
-        outputs.try_send(ExecOutput::Exited(code)).expect("there is room for one");
+        outputs.try_send(ExecOutput::Exited(code)).expect("the channel has capacity for one message");
         Ok(ExecSession { input, output })
     }
 
     async fn close_input(&self, id: &str) -> Result<(), RuntimeError> {
-        let mut world = self.here("close input of")?;
-        let container = world.containers.get(id).ok_or_else(|| not_found("close input of", id))?;
+        let mut fake_state = self.lock_if_available("close input of")?;
+        let container = fake_state.containers.get(id).ok_or_else(|| not_found("close input of", id))?;
         let line = format!("close input of {}", container.spec.owner.container);
-        world.log.push(line);
+        fake_state.log.push(line);
         Ok(())
     }
 
-    async fn update(&self, id: &str, limits: &Limits) -> Result<(), RuntimeError> {
-        let mut world = self.here("update")?;
-        let container = world.containers.get_mut(id).ok_or_else(|| not_found("update", id))?;
+    async fn update(&self, id: &str, limits: &CgroupLimits) -> Result<(), RuntimeError> {
+        let mut fake_state = self.lock_if_available("update")?;
+        let container = fake_state.containers.get_mut(id).ok_or_else(|| not_found("update", id))?;
         container.spec.limits = *limits;
         let line = format!("update {} to {} shares", container.spec.owner.container, limits.cpu_shares);
-        world.log.push(line);
+        fake_state.log.push(line);
         Ok(())
     }
 
-    async fn disk_use(&self, id: &str) -> Result<DiskUse, RuntimeError> {
-        let world = self.here("measure")?;
-        let container = world.containers.get(id).ok_or_else(|| not_found("measure", id))?;
-        let bytes = world.written.get(&container.spec.owner.container).copied().unwrap_or(0);
-        Ok(DiskUse { bytes, files: 1 })
+    async fn disk_use(&self, id: &str) -> Result<DiskUsage, RuntimeError> {
+        let fake_state = self.lock_if_available("measure")?;
+        let container = fake_state.containers.get(id).ok_or_else(|| not_found("measure", id))?;
+        let bytes = fake_state.written.get(&container.spec.owner.container).copied().unwrap_or(0);
+        Ok(DiskUsage { bytes, files: 1 })
     }
 
     async fn resize(&self, id: &str, width: u32, height: u32) -> Result<(), RuntimeError> {
-        let mut world = self.here("resize terminal of")?;
-        let container = world.containers.get(id).ok_or_else(|| not_found("resize terminal of", id))?;
+        let mut fake_state = self.lock_if_available("resize terminal of")?;
+        let container = fake_state.containers.get(id).ok_or_else(|| not_found("resize terminal of", id))?;
         let line = format!("resize {} to {width}x{height}", container.spec.owner.container);
-        world.log.push(line);
+        fake_state.log.push(line);
         Ok(())
     }
 }

@@ -1,8 +1,8 @@
 //! Named pipes between a container's shim and the agent.
 //!
-//! The agent opens them for reading and writing: then the shim's end never sees a broken pipe while the agent is away, and
-//! another agent process can open them again. For the same reason the agent never sees their end; it learns of a process's
-//! end from the runtime, and then reads what is left.
+//! The agent opens them read-write, so that the shim never gets a broken pipe while the agent is down, and a restarted
+//! agent can reopen them. As a result, the agent never sees EOF: it learns from the runtime that the process has
+//! exited, and then drains the pipe.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,10 +13,10 @@ use tokio::net::unix::pipe;
 
 use super::runtime::RuntimeError;
 
-/// Bytes read at once.
-const CHUNK: usize = 16 * 1024;
-/// The shim may still be copying when the process has ended; it is given this long after the last byte.
-const STRAGGLERS: Duration = Duration::from_millis(20);
+/// Maximum bytes per read.
+const CHUNK_SIZE: usize = 16 * 1024;
+/// The shim may still be copying output after the process has exited. Draining ends after this long without data.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// The reading end of a named pipe.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Fifo {
     buffer: Vec<u8>,
 }
 
-/// Makes a named pipe that only root may open; one that exists is kept.
+/// Creates a named pipe that only root can open, unless it exists.
 pub fn make_fifo(path: &Path) -> Result<(), RuntimeError> {
     match nix::unistd::mkfifo(path, Mode::from_bits_truncate(0o600)) {
         Ok(()) | Err(nix::errno::Errno::EEXIST) => Ok(()),
@@ -41,7 +41,7 @@ impl Fifo {
         Ok(Fifo { receiver, buffer: Vec::new() })
     }
 
-    /// Waits for bytes. While it waits it holds no buffer: a node has hundreds of pipes, and most are silent.
+    /// Waits for data. No buffer is held while waiting, because a node has hundreds of pipes and most are idle.
     pub async fn read(&mut self) -> io::Result<&[u8]> {
         self.buffer = Vec::new();
         loop {
@@ -53,16 +53,16 @@ impl Fifo {
         }
     }
 
-    /// Waits until there may be bytes.
+    /// Waits until the pipe may be readable.
     pub(crate) async fn readable(&self) -> io::Result<()> {
         // Waiting for readiness does not count against a task's budget, so the reader of a pipe that is never empty would never yield.
         tokio::task::coop::consume_budget().await;
         self.receiver.readable().await
     }
 
-    /// `None` if there were no bytes after all.
+    /// Returns `None` if no data is available.
     pub(crate) fn try_read(&self) -> io::Result<Option<Vec<u8>>> {
-        let mut bytes = Vec::with_capacity(CHUNK);
+        let mut bytes = Vec::with_capacity(CHUNK_SIZE);
         match self.receiver.try_read_buf(&mut bytes) {
             Ok(_) => Ok(Some(bytes)),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
@@ -70,14 +70,14 @@ impl Fifo {
         }
     }
 
-    /// Once the process has ended: waits until there may be more bytes, or returns false if none come.
-    pub(crate) async fn has_rest(&self) -> io::Result<bool> {
-        Ok(tokio::time::timeout(STRAGGLERS, self.readable()).await.ok().transpose()?.is_some())
+    /// After the process has exited, waits until the pipe may be readable. Returns false on timeout.
+    pub(crate) async fn has_remaining(&self) -> io::Result<bool> {
+        Ok(tokio::time::timeout(DRAIN_TIMEOUT, self.readable()).await.ok().transpose()?.is_some())
     }
 
-    /// What is left once the process has ended; `None` when no more comes.
-    pub async fn rest(&mut self) -> io::Result<Option<&[u8]>> {
-        tokio::time::timeout(STRAGGLERS, self.read()).await.ok().transpose()
+    /// Reads remaining output after the process has exited. Returns `None` when no more arrives.
+    pub async fn read_remaining(&mut self) -> io::Result<Option<&[u8]>> {
+        tokio::time::timeout(DRAIN_TIMEOUT, self.read()).await.ok().transpose()
     }
 }
 

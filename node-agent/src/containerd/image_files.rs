@@ -1,6 +1,7 @@
 //! The files of an image as a container would see them, read from the unpacked layers without mounting them.
 //!
-//! Layers are untrusted. The kernel never follows a link in them: links are resolved here, and always stay inside the image.
+//! Layers are untrusted. Symlinks in them are never followed by the kernel: they are resolved here and always stay
+//! inside the image.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,22 +10,22 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Component, Path, PathBuf};
 
-/// The kernel's limit for one lookup.
+/// The kernel's limit on symlinks per path lookup.
 const MAX_LINKS: usize = 40;
 
 /// The layers of an image, topmost first.
 #[derive(Clone, Copy)]
 pub(super) struct ImageFiles<'a>(pub(super) &'a [PathBuf]);
 
-/// A file, directory or link, in the topmost layer that has it.
+/// A file, directory or symlink, from the topmost layer that has it.
 pub(super) struct Entry {
-    /// Its path on the node.
+    /// The path on the node.
     pub(super) path: PathBuf,
     pub(super) metadata: Metadata,
 }
 
 impl ImageFiles<'_> {
-    /// The absolute path, without links, that `path` leads to. It need not exist. `None` if links form a loop.
+    /// Resolves `path` to an absolute path without symlinks, which need not exist. Returns `None` on a symlink loop.
     pub(super) fn resolve(self, path: &Path) -> Option<PathBuf> {
         let (mut resolved, mut rest) = (PathBuf::from("/"), path.to_owned());
         let mut links = 0;
@@ -47,7 +48,7 @@ impl ImageFiles<'_> {
         }
     }
 
-    /// What is at a resolved path.
+    /// Returns the entry at a resolved path.
     pub(super) fn entry(self, path: &Path) -> Option<Entry> {
         let name = path.file_name()?;
         let mut candidates = self.directories(path.parent()?).into_iter().map(|directory| directory.join(name));
@@ -55,7 +56,7 @@ impl ImageFiles<'_> {
         topmost.filter(|entry| !is_whiteout(&entry.metadata))
     }
 
-    /// The contents of the directory at a resolved path.
+    /// Lists the directory at a resolved path.
     pub(super) fn list(self, path: &Path) -> io::Result<BTreeMap<OsString, Entry>> {
         let mut entries = BTreeMap::new();
         for directory in self.directories(path).iter().rev() {
@@ -68,7 +69,7 @@ impl ImageFiles<'_> {
         Ok(entries)
     }
 
-    /// The directories of layers that are merged at a resolved path, topmost first.
+    /// Returns the layer directories that are merged at a resolved path, topmost first.
     fn directories(self, path: &Path) -> Vec<PathBuf> {
         let mut merged = self.0.to_vec();
         for name in path.components().skip(1) {
@@ -116,7 +117,7 @@ mod tests {
         assert_eq!(resolve("etc/relative/etc/../new/"), Some("/store/new".into()));
         assert_eq!(resolve("/etc/up/bin"), Some("/bin".into()));
         assert_eq!(resolve("/etc/loop"), None);
-        assert!(ImageFiles(&layers).entry(Path::new("/bin")).is_none(), "only the node has it");
+        assert!(ImageFiles(&layers).entry(Path::new("/bin")).is_none(), "/bin exists only on the node");
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Directories that an image declares with `VOLUME`.
 //!
-//! As with containerd's CRI plugin, each is a plain directory of the node that starts as a copy of what the image has there, and is removed
-//! with its container. It is writable under `readOnlyRootFilesystem`, and can carry an overlay, which Docker in Docker needs.
+//! As in containerd's CRI plugin, each is a plain directory on the node that starts as a copy of the image's content
+//! and is removed with its container. It is writable under `readOnlyRootFilesystem`, and can back an overlay, which
+//! Docker-in-Docker needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
@@ -12,17 +13,17 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::AT_FDCWD;
 use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
-use xebec_node_plan::user_range::UserRange;
+use xebec_node_plan::sandbox::user_range::UserRange;
 
 use super::image_files::{Entry, ImageFiles};
 use super::runtime::{ContainerSpec, Mount, RuntimeError};
-use crate::removal::remove_tree;
-use crate::volumes::label_tree;
+use crate::linux::removal::remove_tree;
+use crate::linux::selinux::label_tree;
 
-/// File systems of the kernel, which no directory replaces. Images of systemd declare `/sys/fs/cgroup`.
-const KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
-/// Beside the volumes: the number of bytes that were copied from the image.
-const COPIED: &str = "copied";
+/// Kernel file systems, which a volume must not replace. systemd images declare `/sys/fs/cgroup`.
+const KERNEL_MOUNTS: [&str; 3] = ["/dev", "/proc", "/sys"];
+/// A file next to the volumes that records how many bytes were copied from the image.
+const COPIED_BYTES_FILE: &str = "copied";
 
 /// Creates the volumes of a container whose image consists of `layers`, topmost first. Blocking.
 pub(super) fn create(spec: &ContainerSpec, layers: &[PathBuf]) -> Result<Vec<Mount>, RuntimeError> {
@@ -44,19 +45,21 @@ pub(super) fn create(spec: &ContainerSpec, layers: &[PathBuf]) -> Result<Vec<Mou
         let destination = destination.display().to_string();
         mounts.push(Mount { source, destination, propagation: "rprivate", ..Mount::default() });
     }
-    fs::write(scratch.join(COPIED), copier.bytes.to_string()).map_err(failed)?;
+    fs::write(scratch.join(COPIED_BYTES_FILE), copier.bytes.to_string()).map_err(failed)?;
     Ok(mounts)
 }
 
-/// How many of the bytes in a container's volumes came from its image: they do not count as written by the container.
+/// Returns how many bytes in a container's volumes were copied from its image. They do not count as written by the
+/// container.
 pub(crate) fn copied_bytes(scratch: &Path) -> u64 {
-    fs::read_to_string(scratch.join(COPIED)).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+    fs::read_to_string(scratch.join(COPIED_BYTES_FILE)).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// Outermost first. A path inside a volume of the pod is left out: data that is meant to be kept would go to a temporary directory.
+/// Returns the volume paths, outermost first. Paths inside a pod volume are skipped, because persistent data would
+/// otherwise go to a temporary directory.
 fn destinations(spec: &ContainerSpec, image: ImageFiles<'_>) -> BTreeSet<PathBuf> {
-    let of_pod = spec.mounts.iter().filter_map(|mount| image.resolve(Path::new(&mount.destination)));
-    let taken: Vec<PathBuf> = of_pod.chain(KERNEL.map(PathBuf::from)).collect();
+    let pod_mounts = spec.mounts.iter().filter_map(|mount| image.resolve(Path::new(&mount.destination)));
+    let taken: Vec<PathBuf> = pod_mounts.chain(KERNEL_MOUNTS.map(PathBuf::from)).collect();
     let is_free = |path: &Path| path.parent().is_some() && !taken.iter().any(|other| path.starts_with(other));
     let is_directory = |path: &Path| image.entry(path).is_none_or(|entry| entry.metadata.is_dir());
     let declared = spec.image.config.volumes.iter().filter_map(|path| image.resolve(Path::new(path)));
@@ -65,9 +68,9 @@ fn destinations(spec: &ContainerSpec, image: ImageFiles<'_>) -> BTreeSet<PathBuf
 
 struct Copier<'a> {
     image: ImageFiles<'a>,
-    /// The pod's user namespace, to whose ids owners are shifted.
+    /// The ID range of the pod's user namespace, into which file owners are shifted.
     users: Option<UserRange>,
-    /// Copies of files with several names, by device and inode.
+    /// The first copy of each hard-linked file, by device and inode.
     linked: BTreeMap<(u64, u64), PathBuf>,
     bytes: u64,
 }
@@ -123,7 +126,7 @@ impl Copier<'_> {
         Ok(())
     }
 
-    /// The owner first: changing it clears setuid bits and file capabilities.
+    /// Sets the owner first, because chown clears setuid bits and file capabilities.
     fn copy_attributes(&self, entry: &Entry, to: &Path) -> io::Result<()> {
         self.set_owner(to, entry.metadata.uid(), entry.metadata.gid())?;
         if !entry.metadata.is_symlink() {
@@ -134,13 +137,14 @@ impl Copier<'_> {
     }
 
     fn set_owner(&self, path: &Path, uid: u32, gid: u32) -> io::Result<()> {
-        // An id that the pod's namespace lacks shows there as nobody, shifted or not.
-        let on_node = |id| self.users.and_then(|users| users.on_node(id)).unwrap_or(id);
+        // An ID outside the pod's range appears there as the overflow ID, whether or not it is shifted.
+        let on_node = |id| self.users.and_then(|users| users.to_host_id(id)).unwrap_or(id);
         lchown(path, Some(on_node(uid)), Some(on_node(gid)))
     }
 }
 
-/// Those of overlayfs and SELinux describe the layer, not the file. Not every file system takes the others.
+/// Skips overlayfs and SELinux attributes, which describe the layer rather than the file. Errors are ignored because
+/// not every file system supports the others.
 fn copy_xattrs(from: &Path, to: &Path) {
     let names = xattr::list(from).into_iter().flatten();
     for name in names.filter(|name| !name.as_encoded_bytes().starts_with(b"trusted.") && name != "security.selinux") {
@@ -191,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn no_volume_hides_a_volume_of_the_pod_or_a_file_system_of_the_kernel() {
+    fn image_volumes_never_hide_pod_volumes_or_kernel_mounts() {
         let declared = ["/", "relative", "/a,b/", "/sys/fs/cgroup", "/db", "/db/data", "/dbx", "/x/../y"];
         let mut spec = spec(&declared, Path::new("/unused"));
         spec.mounts.push(Mount { destination: "/db/".to_owned(), ..Mount::default() });

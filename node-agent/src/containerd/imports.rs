@@ -1,65 +1,65 @@
-//! Leases of imports: they keep content from being collected until its image has a name.
+//! Import leases, which protect content from garbage collection until its image has a name.
 //!
-//! That of an import which fails or is given up stays, so that what has come need not come again. When the disk fills up, it goes before any
-//! whole image does.
+//! The lease of a failed or cancelled import is retained, so that downloaded content is not fetched again. When the
+//! disk fills up, such leases are deleted before any complete image.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use containerd_client::services::v1::{DeleteRequest, ListRequest};
 
-use super::client::{CALL, Containerd, TRANSFER, call, gone_is_done, ours};
+use super::client::{CALL_TIMEOUT, Containerd, TRANSFER_TIMEOUT, call, ignore_not_found, namespaced};
 use super::runtime::RuntimeError;
 
-/// What the names of these leases begin with.
+/// Name prefix of import leases.
 const PREFIX: &str = "import-";
 
-/// The leases of imports that are under way.
+/// The leases of the imports in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Imports(Arc<Mutex<BTreeSet<String>>>);
 
-/// An import that is under way until this is dropped.
+/// Marks an import as in progress until dropped.
 pub(super) struct Import {
-    /// The name of its lease.
+    /// Name of the import's lease.
     pub(super) lease: String,
-    all: Imports,
+    imports: Imports,
 }
 
 impl Imports {
-    /// Names the lease of an import, which is made after that.
-    pub(super) fn begin(&self) -> Import {
+    /// Registers an import and picks the name of its lease, which the caller then creates.
+    pub(super) fn start(&self) -> Import {
         let lease = format!("{PREFIX}{}", uuid::Uuid::new_v4().simple());
-        self.under_way().insert(lease.clone());
-        Import { lease, all: self.clone() }
+        self.in_progress().insert(lease.clone());
+        Import { lease, imports: self.clone() }
     }
 
-    /// Those of these leases that imports have left.
-    fn left(&self, leases: impl IntoIterator<Item = String>) -> Vec<String> {
-        let under_way = self.under_way();
-        leases.into_iter().filter(|lease| lease.starts_with(PREFIX) && !under_way.contains(lease)).collect()
+    /// Returns the import leases among `leases` that belong to no import in progress.
+    fn abandoned(&self, leases: impl IntoIterator<Item = String>) -> Vec<String> {
+        let in_progress = self.in_progress();
+        leases.into_iter().filter(|lease| lease.starts_with(PREFIX) && !in_progress.contains(lease)).collect()
     }
 
-    fn under_way(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn in_progress(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Import {
     fn drop(&mut self) {
-        self.all.under_way().remove(&self.lease);
+        self.imports.in_progress().remove(&self.lease);
     }
 }
 
 impl Containerd {
-    /// Deletes what imports have left, of this agent and of those before it.
-    pub(super) async fn delete_left_imports(&self) -> Result<(), RuntimeError> {
-        let request = ours(ListRequest { filters: Vec::new() });
-        let leases = call("list", "leases", CALL, self.leases().list(request)).await?.leases;
-        let mut left = self.imports.left(leases.into_iter().map(|lease| lease.id));
-        while let Some(id) = left.pop() {
-            // What all of them have kept is collected with the last one.
-            let request = ours(DeleteRequest { id: id.clone(), sync: left.is_empty() });
-            gone_is_done(call("delete lease", &id, TRANSFER, self.leases().delete(request)).await)?;
+    /// Deletes the leases of abandoned imports, including those of earlier agent processes.
+    pub(super) async fn delete_abandoned_imports(&self) -> Result<(), RuntimeError> {
+        let request = namespaced(ListRequest { filters: Vec::new() });
+        let leases = call("list", "leases", CALL_TIMEOUT, self.leases().list(request)).await?.leases;
+        let mut abandoned = self.imports.abandoned(leases.into_iter().map(|lease| lease.id));
+        while let Some(id) = abandoned.pop() {
+            // Wait for garbage collection only once, with the last deletion.
+            let request = namespaced(DeleteRequest { id: id.clone(), sync: abandoned.is_empty() });
+            ignore_not_found(call("delete lease", &id, TRANSFER_TIMEOUT, self.leases().delete(request)).await)?;
         }
         Ok(())
     }
@@ -70,14 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_import_under_way_has_stored_is_not_left() {
+    fn import_in_progress_is_not_abandoned() {
         let imports = Imports::default();
-        let (one, other) = (imports.begin(), imports.begin());
-        let leases = [one.lease.clone(), other.lease.clone(), "somebody-elses".to_owned()];
-        assert_eq!(imports.left(leases.clone()), [""; 0]);
-        drop(one);
-        assert_eq!(imports.left(leases.clone()), leases[..1]);
-        drop(other);
-        assert_eq!(imports.left(leases.clone()), leases[..2]);
+        let (first, second) = (imports.start(), imports.start());
+        let leases = [first.lease.clone(), second.lease.clone(), "third-party".to_owned()];
+        assert_eq!(imports.abandoned(leases.clone()), [""; 0]);
+        drop(first);
+        assert_eq!(imports.abandoned(leases.clone()), leases[..1]);
+        drop(second);
+        assert_eq!(imports.abandoned(leases.clone()), leases[..2]);
     }
 }

@@ -1,7 +1,8 @@
-//! The only place that knows containerd's types.
+//! The only module that uses containerd's types.
 //!
-//! [`Runtime`] is what the rest of the agent asks of a container runtime; [`Containerd`] asks containerd's native API for
-//! it (no CRI, no CNI: half the time and CPU per pod). [`Supervisor`] runs a containerd of the agent's own.
+//! [`Runtime`] is the container runtime interface for the rest of the agent. [`Containerd`] implements it with
+//! containerd's native API (without CRI and CNI, which halves the time and CPU per pod). [`Supervisor`] runs the
+//! agent's own containerd.
 
 mod apparmor;
 mod artifacts;
@@ -20,7 +21,7 @@ mod imports;
 mod layers;
 mod options;
 mod overlay;
-mod own_root;
+mod retry;
 mod runtime;
 mod seccomp;
 mod selinux;
@@ -28,6 +29,7 @@ mod spec;
 mod supervisor;
 mod tasks;
 pub mod uninstall;
+mod userns_rootfs;
 mod users;
 
 #[cfg(test)]
@@ -37,9 +39,13 @@ pub(crate) use apparmor::has_apparmor;
 pub use client::{Containerd, Settings};
 pub use fifo::{Fifo, make_fifo, open_sender};
 pub(crate) use image_volumes::copied_bytes;
-pub(crate) use own_root::PLACES as OWN_ROOTS;
+pub(crate) use retry::retry_timeouts;
 pub use runtime::{
-    ContainerInfo, ContainerSpec, Created, Device, DiskUse, ExecInput, ExecOutput, ExecSession, ExecSpec, Image, Mount,
-    NamespacePaths, Owner, PodUsers, Runtime, RuntimeError, StoredContent, TaskEnd, TaskState, UserWish,
+    ContainerInfo, ContainerOwner, ContainerSpec, Created, Device, DiskUsage, ExecInput, ExecOutput, ExecSession,
+    ExecSpec, Image, Mount, NamespacePaths, PodUserNamespace, RequestedUser, Runtime, RuntimeError, StoredContent,
+    TaskExit, TaskState,
 };
 pub use supervisor::{Supervisor, SupervisorError, socket};
+pub(crate) use userns_rootfs::ROOTFS_DIR as OWN_ROOTS;
+
+pub use crate::compat::deprecated_containerd_aliases::*;

@@ -1,4 +1,4 @@
-//! What the agent asks of a container runtime.
+//! The container runtime interface that the agent uses.
 
 use std::path::{Path, PathBuf};
 
@@ -7,245 +7,217 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
-use xebec_node_plan::devices::Hardware;
-use xebec_node_plan::image::{Origin, with_digest};
-use xebec_node_plan::pod::processes::ProcessNamespace;
-use xebec_node_plan::process::{ImageConfig, Process};
-use xebec_node_plan::reclaim::StoredImage;
-use xebec_node_plan::resources::Limits;
-use xebec_node_plan::runtimes::{Runner, Runtimes};
-use xebec_node_plan::security::{Security, User};
-use xebec_node_plan::user_range::UserRange;
+use xebec_node_plan::container::process::{ImageConfig, Process};
+use xebec_node_plan::container::security::{ContainerSecurity, User};
+use xebec_node_plan::images::gc::StoredImage;
+use xebec_node_plan::images::{PullRecord, with_digest};
+use xebec_node_plan::pod::pid_namespace::ProcessNamespace;
+use xebec_node_plan::resources::CgroupLimits;
+use xebec_node_plan::resources::devices::Hardware;
+use xebec_node_plan::sandbox::runtimes::{ContainerRunner, Runtimes};
+use xebec_node_plan::sandbox::user_range::UserRange;
 
-use crate::images::{ImageArchive, Pieces};
+use crate::image_format::{ChunkStream, ImageArchive};
 
-/// An operation of the runtime failed.
+/// A runtime operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
-    /// The runtime does not answer; it is started again, or somebody has to start it.
-    #[error("cannot {operation}: containerd does not answer")]
+    /// The runtime is unreachable: it is restarting, or has to be started.
+    #[error("cannot {operation}: containerd is not responding")]
     Unavailable {
-        /// What was attempted.
         operation: &'static str,
-        /// Why not.
         #[source]
         source: Box<tonic::Status>,
     },
-    /// There is no such thing.
+    /// The object does not exist.
     #[error("cannot {operation} {object}: it does not exist")]
-    NotFound {
-        /// What was attempted.
-        operation: &'static str,
-        /// On what.
-        object: String,
-    },
-    /// It took too long.
-    #[error("cannot {operation} {object} in time")]
-    Timeout {
-        /// What was attempted.
-        operation: &'static str,
-        /// On what.
-        object: String,
-    },
-    /// The runtime refused.
+    NotFound { operation: &'static str, object: String },
+    /// The operation timed out.
+    #[error("cannot {operation} {object}: timed out")]
+    Timeout { operation: &'static str, object: String },
+    /// The runtime returned an error.
     #[error("cannot {operation} {object}: {}", .source.message())]
     Refused {
-        /// What was attempted.
         operation: &'static str,
-        /// On what.
         object: String,
-        /// What it said.
         #[source]
         source: Box<tonic::Status>,
     },
-    /// The container asks for something that cannot be given.
+    /// The container spec cannot be satisfied.
     #[error("{0}")]
     Invalid(String),
-    /// Content could not be had from where it is.
+    /// A blob could not be fetched from its source.
     #[error("cannot fetch {digest}")]
     Fetch {
-        /// Which content.
         digest: String,
-        /// Why not.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// A file of the container could not be used.
+    /// A file operation for the container failed.
     #[error("cannot {operation} {path}")]
     Io {
-        /// What was attempted.
         operation: &'static str,
-        /// On which file.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: std::io::Error,
     },
 }
 
 impl RuntimeError {
-    /// Whether the object was not there, which is as good as done for a deletion.
+    /// Whether the object does not exist, which counts as success for a deletion.
     pub fn is_not_found(&self) -> bool {
         matches!(self, RuntimeError::NotFound { .. })
     }
 
-    /// Whether asking again may help because the runtime itself was away.
+    /// Whether a retry may succeed because the runtime was unavailable or slow.
     pub fn is_transient(&self) -> bool {
         matches!(self, RuntimeError::Unavailable { .. } | RuntimeError::Timeout { .. })
     }
 }
 
-/// An image that is present and unpacked. The default is no image: a root file system without any files.
+/// An image that is present and unpacked. The default value is an empty root file system.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
-    /// Its full name.
+    /// The fully qualified name.
     pub name: String,
-    /// Its identifier: the digest of its configuration.
+    /// The image ID: the digest of its config.
     pub id: String,
-    /// How to run it.
+    /// Default command, environment and user.
     pub config: ImageConfig,
-    /// The name of the snapshot of its top layer.
+    /// Name of the top layer's snapshot.
     pub chain_id: String,
-    /// Bytes of its layers as they are stored.
+    /// Stored size of the layers, in bytes.
     pub size: u64,
-    /// What a registry said of it; absent if it was imported from an archive.
-    pub origin: Option<Origin>,
+    /// The registry origin; `None` if the image was imported from an archive.
+    pub origin: Option<PullRecord>,
 }
 
 impl Image {
-    /// What it is called by its content: by repository and digest as in its registry, or by its identifier if it came from none.
-    pub fn by_content(&self) -> String {
+    /// Returns the content-addressed reference: `repository@digest` for a pulled image, otherwise the image ID.
+    pub fn digest_reference(&self) -> String {
         self.origin.as_ref().map_or_else(|| self.id.clone(), |origin| with_digest(&self.name, &origin.digest))
     }
 }
 
-/// Content that is stored on this node.
+/// A blob stored on this node.
 pub struct StoredContent {
-    /// All of its bytes.
+    /// Total size in bytes.
     pub size: u64,
-    /// Those from where it was asked for.
-    pub pieces: Pieces,
+    /// The bytes from the requested offset on.
+    pub pieces: ChunkStream,
 }
 
-/// Whose container it is; kept with the container, so that another agent process recognises it.
+/// Identifies the pod container. Stored with the container, so that a restarted agent can recognize it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owner {
-    /// The pod's uid.
+pub struct ContainerOwner {
     pub pod_uid: String,
-    /// The container's name.
     pub container: String,
-    /// Which instance it is.
+    /// Which instance of the container this is.
     pub attempt: u32,
 }
 
-/// A container to be made.
+/// Everything needed to create a container.
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(Default))]
 pub struct ContainerSpec {
-    /// Its identifier.
     pub id: String,
-    /// Whose it is.
-    pub owner: Owner,
-    /// What runs it.
-    pub runner: Runner,
-    /// Its image.
+    /// The pod container that this is an instance of.
+    pub owner: ContainerOwner,
+    /// The runtime that runs the container.
+    pub runner: ContainerRunner,
     pub image: Image,
-    /// What it runs.
+    /// Command, environment and working directory.
     pub process: Process,
-    /// As whom.
-    pub user: UserWish,
-    /// What it may do.
-    pub security: Security,
-    /// What it may use.
-    pub limits: Limits,
-    /// What it shares with no other container.
+    /// The user to run as.
+    pub user: RequestedUser,
+    /// Capabilities, profiles and other security settings.
+    pub security: ContainerSecurity,
+    /// CPU and memory limits.
+    pub limits: CgroupLimits,
+    /// Hardware assigned exclusively to the container.
     pub hardware: Hardware,
-    /// How readily the kernel kills it.
+    /// The OOM score adjustment.
     pub oom_score_adj: i32,
     /// The pod's namespaces.
     pub namespaces: NamespacePaths,
-    /// Its host name; absent if it shares the node's.
+    /// The host name; `None` if the container shares the node's.
     pub hostname: Option<String>,
-    /// Its cgroup, from the root of the hierarchies.
+    /// The cgroup path, relative to the hierarchy root.
     pub cgroup: String,
-    /// Files and directories of the node that it sees.
+    /// Bind mounts from the node.
     pub mounts: Vec<Mount>,
-    /// Block devices that it may use.
+    /// Block devices that the container may use.
     pub devices: Vec<Device>,
-    /// Where it keeps what it writes to the volumes of its image; absent if it has no image.
+    /// Directory for the volumes that the image declares; `None` if there is no image.
     pub scratch: Option<PathBuf>,
-    /// Whether it gets a terminal.
+    /// Whether to allocate a TTY.
     pub terminal: bool,
-    /// FIFO of its standard input; absent if it reads nothing.
+    /// FIFO for stdin; `None` if stdin is not used.
     pub stdin: Option<PathBuf>,
-    /// FIFO of its standard output; empty if nobody wants it.
+    /// FIFO for stdout; empty to discard it.
     pub stdout: PathBuf,
-    /// FIFO of its standard error; unused with a terminal, empty if nobody wants it.
+    /// FIFO for stderr; empty to discard it. Unused with a TTY.
     pub stderr: PathBuf,
 }
 
-/// A container that was made.
+/// A container that was created but not started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Created {
-    /// Its first process, which is ready to start.
+    /// PID of the init process.
     pub pid: u32,
-    /// As whom it runs.
+    /// The resolved user.
     pub user: User,
 }
 
-/// As whom a process is to run: numbers from the spec win over the image's words.
+/// The requested user of a process. IDs from the pod spec override the image's user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UserWish {
-    /// The image's `user`, `uid`, `user:group` or `uid:gid`; empty: root.
+pub struct RequestedUser {
+    /// The image's `user`, `uid`, `user:group` or `uid:gid`; empty means root.
     pub of_image: String,
-    /// The spec's user.
+    /// The UID from the pod spec.
     pub uid: Option<u32>,
-    /// The spec's group.
+    /// The GID from the pod spec.
     pub gid: Option<u32>,
-    /// Groups besides.
+    /// Supplemental groups.
     pub additional: Vec<u32>,
-    /// Leave out those of the image's /etc/group.
+    /// Whether to ignore the groups in the image's /etc/group.
     pub only_additional: bool,
-    /// Refuse root.
+    /// Whether running as root is an error.
     pub non_root: bool,
 }
 
-/// Pinned namespaces; what is absent is the node's own.
+/// Paths of the pod's pinned namespaces. `None` means the host namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamespacePaths {
-    /// Network.
     pub net: Option<PathBuf>,
-    /// Inter-process communication.
     pub ipc: Option<PathBuf>,
-    /// Host name.
     pub uts: Option<PathBuf>,
-    /// Whose processes the container sees.
+    /// The PID namespace.
     pub processes: ProcessNamespace,
-    /// As whom they run.
-    pub users: Option<PodUsers>,
+    /// The user namespace.
+    pub users: Option<PodUserNamespace>,
 }
 
-/// Users of a pod's own.
+/// A pod's user namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodUsers {
-    /// Whom of the node they are.
+pub struct PodUserNamespace {
+    /// The host IDs to which the pod's IDs are mapped.
     pub range: UserRange,
-    /// Their namespace, to which the pod's others belong.
+    /// Path of the user namespace, which owns the pod's other namespaces.
     pub namespace: PathBuf,
 }
 
 /// A bind mount.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mount {
-    /// On the node.
+    /// Path on the node.
     pub source: PathBuf,
-    /// In the container.
+    /// Path in the container.
     pub destination: String,
-    /// Whether it may be written.
     pub read_only: bool,
-    /// Whether what is mounted below it is read-only with it.
+    /// Whether submounts are read-only too.
     pub recursive_read_only: bool,
-    /// Whether no program in it may be run.
+    /// Whether to mount with `noexec`.
     pub no_exec: bool,
     /// `rprivate`, `rslave` or `rshared`.
     pub propagation: &'static str,
@@ -254,99 +226,91 @@ pub struct Mount {
 /// A block device of the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Device {
-    /// In the container.
+    /// Path in the container.
     pub path: String,
-    /// The kernel's number of its driver.
+    /// Major device number.
     pub major: u64,
-    /// Its driver's number of the device.
+    /// Minor device number.
     pub minor: u64,
-    /// Its permissions.
+    /// Permission bits.
     pub mode: u32,
-    /// User and group to whom it belongs.
+    /// Owning UID and GID.
     pub owner: (u32, u32),
-    /// Whether it may not be written.
     pub read_only: bool,
 }
 
 impl Mount {
-    /// Whether it is at this path of the container, however that is spelled.
+    /// Whether the destination is this container path, after path normalization.
     pub fn is_at(&self, path: &str) -> bool {
         Path::new(&self.destination) == Path::new(path)
     }
 }
 
-/// A container that exists.
+/// An existing container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerInfo {
-    /// Its identifier.
     pub id: String,
-    /// Whose it is; absent if it is not one of ours.
-    pub owner: Option<Owner>,
-    /// What it shares with no other container.
+    /// `None` if the agent did not create the container.
+    pub owner: Option<ContainerOwner>,
+    /// Hardware assigned exclusively to the container.
     pub hardware: Hardware,
-    /// Whether it runs.
     pub state: TaskState,
 }
 
-/// Whether a container runs.
+/// State of a container's task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TaskState {
-    /// It was never started, or the machine was.
+    /// No task exists: it was never started, or the machine has rebooted.
     None,
-    /// Made, not started.
+    /// Created but not started.
     Created,
-    /// Its first process runs.
-    Running {
-        /// Its number.
-        pid: u32,
-    },
-    /// Its first process has ended.
+    /// The init process is running.
+    Running { pid: u32 },
+    /// The init process has exited.
     Stopped,
 }
 
-/// How a process ended.
+/// Exit code and time of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TaskEnd {
-    /// Its exit code.
+pub struct TaskExit {
     pub code: i32,
-    /// When.
+    /// When the task exited.
     pub at: Timestamp,
 }
 
-/// What something takes up on a disk.
+/// Disk usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskUse {
-    /// Bytes.
+pub struct DiskUsage {
     pub bytes: u64,
-    /// Files and directories.
+    /// Number of files and directories.
     pub files: u64,
 }
 
-impl DiskUse {
-    /// This and something more.
+impl DiskUsage {
+    /// Returns the sum of both usages.
     #[must_use]
-    pub fn and(self, more: DiskUse) -> DiskUse {
-        DiskUse { bytes: self.bytes.saturating_add(more.bytes), files: self.files.saturating_add(more.files) }
+    pub fn plus(self, other: DiskUsage) -> DiskUsage {
+        DiskUsage { bytes: self.bytes.saturating_add(other.bytes), files: self.files.saturating_add(other.files) }
     }
 }
 
 /// A command to be run in a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExecSpec {
-    /// Program and arguments.
+    /// Executable and arguments.
     pub command: Vec<String>,
-    /// Whether it reads.
+    /// Whether stdin is attached.
     pub stdin: bool,
-    /// Whether it gets a terminal.
+    /// Whether to allocate a TTY.
     pub tty: bool,
 }
 
-/// What a running command is sent.
+/// Input to a running command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecInput {
-    /// For its standard input.
+    /// Data for stdin.
     Stdin(Bytes),
-    /// Nothing more will come.
+    /// End of stdin.
     StdinClosed,
     /// The terminal's new size.
     Resize {
@@ -357,52 +321,48 @@ pub enum ExecInput {
     },
 }
 
-/// What a running command gives. The exit code comes last.
+/// Output of a running command. The exit code comes last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecOutput {
-    /// From its standard output.
     Stdout(Bytes),
-    /// From its standard error.
     Stderr(Bytes),
-    /// It has ended.
+    /// The command exited with this code.
     Exited(i32),
-    /// The runtime went away meanwhile, so nobody knows how it ends. No exit code comes.
+    /// The runtime became unavailable, so the outcome is unknown. No exit code follows.
     Lost,
 }
 
-/// A running command. Both queues are bounded: a full one holds its writer up. Dropping `output` kills the command.
+/// A running command. Both queues are bounded and block their writer when full. Dropping `output` kills the command.
 #[derive(Debug)]
 pub struct ExecSession {
-    /// Towards the command.
     pub input: mpsc::Sender<ExecInput>,
-    /// From the command.
     pub output: mpsc::Receiver<ExecOutput>,
 }
 
-/// A container runtime. Every call has a deadline of its own, except [`Runtime::wait`].
+/// A container runtime. Every call has its own timeout, except [`Runtime::wait`].
 #[async_trait]
 pub trait Runtime: Send + Sync {
-    /// Name and version, such as `containerd://1.6.20`; fails if it does not answer.
+    /// Returns the name and version, such as `containerd://1.6.20`. Fails if the runtime is not responding.
     async fn version(&self) -> Result<String, RuntimeError>;
 
-    /// What may run containers in place of the node's own runtime.
+    /// Returns the runtime handlers that are available besides the default.
     fn handlers(&self) -> &Runtimes;
 
-    /// An image that is present and unpacked, by its full name.
+    /// Looks up a present and unpacked image by its fully qualified name.
     async fn image(&self, name: &str) -> Result<Option<Image>, RuntimeError>;
 
-    /// All images present, once for each of their names.
+    /// Lists all images, with one entry per name.
     async fn images(&self) -> Result<Vec<StoredImage>, RuntimeError>;
 
-    /// Stores and unpacks the images of an archive; gives their full names. Who might have an image of a registry by the same name before
-    /// still may.
+    /// Stores and unpacks the images of an archive, and returns their fully qualified names. Existing access to a
+    /// pulled image of the same name is preserved.
     async fn import(&self, archive: &ImageArchive) -> Result<Vec<String>, RuntimeError>;
 
-    /// Forgets what is here of images whose rest did not come, unless it is on its way.
+    /// Deletes the content of incomplete imports, except those in progress.
     async fn abandon_imports(&self) -> Result<(), RuntimeError>;
 
-    /// Content of an image that came from a registry, from this byte on: its documents and layers, by their digests. Nothing of images that
-    /// came otherwise, whoever has the same.
+    /// Reads a manifest, config or layer of a pulled image by digest, starting at `offset`. Content of imported images
+    /// is never returned, even if the digest matches.
     async fn pulled_content(
         &self,
         image: &str,
@@ -410,53 +370,55 @@ pub trait Runtime: Send + Sync {
         offset: u64,
     ) -> Result<Option<StoredContent>, RuntimeError>;
 
-    /// Forgets a name. With its last one an image is deleted, but for what containers have of it. Nothing there is success.
+    /// Removes an image name. With the last name the image is deleted, except for parts that containers still use.
+    /// Succeeds if the name does not exist.
     async fn remove_image(&self, name: &str) -> Result<(), RuntimeError>;
 
-    /// Mounts an image at a directory, unless something is mounted there: read-only, and as it is now, whatever becomes of its name. Its
-    /// files belong to `users`, or to the node's. Once it is unmounted, [`Runtime::delete`] lets it go.
+    /// Mounts an image read-only at a directory, unless something is mounted there. The mount is unaffected by later
+    /// changes to the image's name. Files are mapped into `users`, if given. After unmounting, call [`Runtime::delete`]
+    /// to release it.
     async fn mount_image(
         &self,
         id: &str,
-        owner: &Owner,
+        owner: &ContainerOwner,
         image: &Image,
-        at: &Path,
-        users: Option<&PodUsers>,
+        mount_point: &Path,
+        users: Option<&PodUserNamespace>,
     ) -> Result<(), RuntimeError>;
 
-    /// Whether something is mounted at a directory.
-    fn has_mounted(&self, at: &Path) -> bool;
+    /// Whether a directory is a mount point.
+    fn has_mounted(&self, mount_point: &Path) -> bool;
 
-    /// Makes a container, and its first process ready to start.
+    /// Creates a container with its init process ready to start.
     async fn create(&self, spec: &ContainerSpec) -> Result<Created, RuntimeError>;
 
-    /// Starts the first process.
+    /// Starts the init process.
     async fn start(&self, id: &str) -> Result<(), RuntimeError>;
 
-    /// Waits until the first process has ended.
-    async fn wait(&self, id: &str) -> Result<TaskEnd, RuntimeError>;
+    /// Waits until the init process has exited.
+    async fn wait(&self, id: &str) -> Result<TaskExit, RuntimeError>;
 
-    /// Sends a signal to the first process.
+    /// Sends a signal to the init process.
     async fn kill(&self, id: &str, signal: u32) -> Result<(), RuntimeError>;
 
-    /// Kills what still runs of it, and deletes it with all it had. Nothing there is success.
+    /// Kills a container's remaining processes and deletes it with all its resources. Succeeds if it does not exist.
     async fn delete(&self, id: &str) -> Result<(), RuntimeError>;
 
-    /// All containers.
+    /// Lists all containers.
     async fn list(&self) -> Result<Vec<ContainerInfo>, RuntimeError>;
 
     /// Runs a command in a container.
     async fn exec(&self, id: &str, spec: &ExecSpec) -> Result<ExecSession, RuntimeError>;
 
-    /// Closes the standard input of the first process.
+    /// Closes the stdin of the init process.
     async fn close_input(&self, id: &str) -> Result<(), RuntimeError>;
 
-    /// Gives a running container other limits.
-    async fn update(&self, id: &str, limits: &Limits) -> Result<(), RuntimeError>;
+    /// Updates the limits of a running container.
+    async fn update(&self, id: &str, limits: &CgroupLimits) -> Result<(), RuntimeError>;
 
-    /// What a container has changed in its root file system.
-    async fn disk_use(&self, id: &str) -> Result<DiskUse, RuntimeError>;
+    /// Returns the disk usage of a container's writable layer.
+    async fn disk_use(&self, id: &str) -> Result<DiskUsage, RuntimeError>;
 
-    /// Gives the first process's terminal another size.
+    /// Resizes the terminal of the init process.
     async fn resize(&self, id: &str, width: u32, height: u32) -> Result<(), RuntimeError>;
 }

@@ -1,16 +1,16 @@
-//! Seccomp profiles in the form of the OCI runtime specification.
+//! Seccomp profiles in the format of the OCI runtime specification.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
-use xebec_node_plan::seccomp::{Profile, allowed, may_make_namespaces};
-use xebec_node_plan::security::Security;
+use xebec_node_plan::container::seccomp::{Profile, allowed, may_create_namespaces};
+use xebec_node_plan::container::security::ContainerSecurity;
 
 use super::runtime::RuntimeError;
 
-/// The profile that a container runs under, if any; the node's own lie in `directory`.
-pub(super) fn seccomp(security: &Security, directory: &Path) -> Result<Option<Value>, RuntimeError> {
+/// Returns a container's profile, if any. `directory` holds the node's `Localhost` profiles.
+pub(super) fn seccomp(security: &ContainerSecurity, directory: &Path) -> Result<Option<Value>, RuntimeError> {
     match &security.seccomp {
         Profile::Unconfined => Ok(None),
         Profile::RuntimeDefault => Ok(Some(runtime_default(&security.capabilities))),
@@ -18,7 +18,7 @@ pub(super) fn seccomp(security: &Security, directory: &Path) -> Result<Option<Va
     }
 }
 
-/// An object and nothing else: with `null` the container would run without any profile.
+/// Accepts only a JSON object: with `null` the container would run unconfined.
 fn read(path: &Path) -> Result<Value, RuntimeError> {
     let failed =
         |error: String| RuntimeError::Invalid(format!("cannot use seccomp profile {}: {error}", path.display()));
@@ -27,7 +27,7 @@ fn read(path: &Path) -> Result<Value, RuntimeError> {
     Ok(Value::Object(profile))
 }
 
-/// Nothing is allowed but what the profile names, on the machine's own architecture and its older ones.
+/// Returns the default allowlist profile, for the machine's native and compatibility architectures.
 fn runtime_default(capabilities: &BTreeSet<String>) -> Value {
     let architectures = match std::env::consts::ARCH {
         "x86_64" => vec!["SCMP_ARCH_X86_64", "SCMP_ARCH_X86", "SCMP_ARCH_X32"],
@@ -35,34 +35,40 @@ fn runtime_default(capabilities: &BTreeSet<String>) -> Value {
         _ => Vec::new(),
     };
     let mut calls = vec![json!({ "names": allowed(capabilities), "action": "SCMP_ACT_ALLOW" })];
-    calls.extend((0..FAMILIES).filter(|family| !OUTSIDE.contains(family)).map(|family| allow("socket", WHOLE, family)));
-    calls.extend(PERSONALITIES.map(|personality| allow("personality", WHOLE, personality)));
-    if !may_make_namespaces(capabilities) {
-        calls.push(allow("clone", NAMESPACES, 0));
-        // Its flags lie in memory, where a filter cannot look; a program that sees this asks `clone` instead.
+    calls.extend(
+        (0..FAMILY_COUNT)
+            .filter(|family| !DENIED_FAMILIES.contains(family))
+            .map(|family| allow("socket", ALL_BITS, family)),
+    );
+    calls.extend(PERSONALITIES.map(|personality| allow("personality", ALL_BITS, personality)));
+    if !may_create_namespaces(capabilities) {
+        calls.push(allow("clone", NAMESPACE_FLAGS, 0));
+        // The flags of `clone3` are in memory, which a filter cannot inspect. On ENOSYS, callers fall back to `clone`.
         calls.push(json!({ "names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": libc::ENOSYS }));
     }
     json!({ "defaultAction": "SCMP_ACT_ERRNO", "architectures": architectures, "syscalls": calls })
 }
 
-/// Allows a call whose first argument has this value in the bits of `mask`. The kernel ignores those above, so the filter must too.
+/// Allows a syscall if the `mask` bits of its first argument equal `value`. The kernel ignores the upper 32 bits, so
+/// the filter must too.
 fn allow(call: &str, mask: u32, value: u32) -> Value {
     let argument = json!({ "index": 0, "value": mask, "valueTwo": value, "op": "SCMP_CMP_MASKED_EQ" });
     json!({ "names": [call], "action": "SCMP_ACT_ALLOW", "args": [argument] })
 }
 
-const WHOLE: u32 = u32::MAX;
+const ALL_BITS: u32 = u32::MAX;
 
-/// As many families of sockets there are.
-const FAMILIES: u32 = 46;
-/// Those that lead to the kernel's own ciphers, and to the machine that this one runs on.
-const OUTSIDE: [u32; 2] = [libc::AF_ALG.cast_unsigned(), libc::AF_VSOCK.cast_unsigned()];
+/// Number of socket address families.
+const FAMILY_COUNT: u32 = 46;
+/// Denied families: the kernel crypto API, and sockets to the VM's host.
+const DENIED_FAMILIES: [u32; 2] = [libc::AF_ALG.cast_unsigned(), libc::AF_VSOCK.cast_unsigned()];
 
-/// Linux as it is, as one of 32 bits, either with a version 2.6; the last asks which it is.
+/// Allowed `personality` values: Linux and 32-bit Linux, each optionally with UNAME26, and the query for the current
+/// value.
 const PERSONALITIES: [u32; 5] = [0, 0x8, 0x2_0000, 0x2_0008, u32::MAX];
 
-/// Flags of `clone` that make namespaces.
-const NAMESPACES: u32 = (libc::CLONE_NEWCGROUP
+/// The `clone` flags that create namespaces.
+const NAMESPACE_FLAGS: u32 = (libc::CLONE_NEWCGROUP
     | libc::CLONE_NEWIPC
     | libc::CLONE_NEWNET
     | libc::CLONE_NEWNS
@@ -76,9 +82,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_that_says_nothing_is_refused() {
+    fn missing_empty_or_null_profile_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let security = Security { seccomp: Profile::Localhost("own.json".into()), ..Security::default() };
+        let security =
+            ContainerSecurity { seccomp: Profile::Localhost("own.json".into()), ..ContainerSecurity::default() };
         let found = || seccomp(&security, directory.path()).map_err(|error| error.to_string());
         assert!(found().unwrap_err().contains("own.json: No such file"));
         for text in ["", "null"] {
@@ -90,13 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_profile_does_not_name_is_refused() {
+    fn default_profile_denies_unlisted_syscalls() {
         let profile = runtime_default(&BTreeSet::new());
         assert_eq!(profile["defaultAction"], "SCMP_ACT_ERRNO");
         let rules = |name: &str| -> Vec<(&str, u64)> {
-            let all = profile["syscalls"].as_array().unwrap().iter().filter(|rule| rule["names"] == json!([name]));
+            let matching_rules =
+                profile["syscalls"].as_array().unwrap().iter().filter(|rule| rule["names"] == json!([name]));
             let value = |rule: &Value| rule["args"][0]["valueTwo"].as_u64().unwrap_or_default();
-            all.map(|rule| (rule["action"].as_str().unwrap(), value(rule))).collect()
+            matching_rules.map(|rule| (rule["action"].as_str().unwrap(), value(rule))).collect()
         };
         let families: Vec<u64> = rules("socket").into_iter().map(|(_, family)| family).collect();
         let has = |family: i32| families.contains(&u64::from(family.unsigned_abs()));

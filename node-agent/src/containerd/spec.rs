@@ -1,25 +1,37 @@
-//! The OCI runtime specification of a container.
+//! Builds the OCI runtime spec of a container.
+//!
+//! The `Default` values of `Spec`, `Process`, `LinuxCapabilities`, `Root` and `Linux`, which their builders use too,
+//! describe a sample container with its own host name, capabilities, rlimits, mounts and namespaces. Every field that
+//! they fill in is overwritten or cleared here.
+//!
+//! The result is JSON, because seccomp profiles and CDI edits from the node's files are added to it afterwards. They
+//! may contain fields and names that the runtime supports but `oci_spec` would drop or reject.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
+use std::collections::{BTreeSet, HashMap};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::{Path, PathBuf};
 
 use nix::sys::statvfs::{FsFlags, statvfs};
+use oci_spec::runtime::{
+    self as oci, Capabilities, Capability, Linux, LinuxCapabilities, LinuxCpu, LinuxDevice, LinuxDeviceCgroup,
+    LinuxDeviceType, LinuxIdMapping, LinuxIdMappingBuilder, LinuxMemory, LinuxNamespace, LinuxNamespaceType,
+    LinuxResources, Process, Root, Spec,
+};
 use serde_json::{Value, json};
-use xebec_node_plan::pod::processes::ProcessNamespace;
-use xebec_node_plan::user_range::COUNT;
+use xebec_node_plan::pod::pid_namespace::ProcessNamespace;
+use xebec_node_plan::sandbox::user_range::IDS_PER_POD;
 
-use super::runtime::{ContainerSpec, Device, Mount};
+use super::runtime::{ContainerSpec, Device, Mount, PodUserNamespace, RuntimeError};
 use super::users::User;
 
-/// Containers of one pod share runc's shim by this annotation.
-const GROUP: &str = "io.containerd.runc.v2.group";
-/// What other shims know of a pod, in the words of containerd's CRI: whether a container makes the sandbox or joins it, and which that is.
+/// The annotation that makes the containers of a pod share one runc shim.
+const SHIM_GROUP_ANNOTATION: &str = "io.containerd.runc.v2.group";
+/// The CRI annotations that indicate to other shims whether a container creates or joins a sandbox, and which one.
 const CONTAINER_TYPE: &str = "io.kubernetes.cri.container-type";
 const SANDBOX_ID: &str = "io.kubernetes.cri.sandbox-id";
 const CONTAINER_NAME: &str = "io.kubernetes.cri.container-name";
 
-/// Kernel files that containers neither see nor need.
+/// Kernel paths that are masked in containers.
 const MASKED: [&str; 12] = [
     "/proc/acpi",
     "/proc/asound",
@@ -35,76 +47,116 @@ const MASKED: [&str; 12] = [
     "/sys/firmware",
 ];
 
-const CPUS: &str = "/sys/devices/system/cpu";
+const CPU_SYSFS: &str = "/sys/devices/system/cpu";
 
-/// Kernel files that containers must not change.
+/// Kernel paths that are read-only in containers.
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
-/// What this process may hand on. Asking for more fails the container, so specs are clamped to it.
+/// What this process can grant to containers. Requesting more makes container creation fail, so specs are clamped to
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Bounds {
-    /// Names of capabilities.
+pub(super) struct HostBounds {
+    /// Capability names.
     pub(super) capabilities: BTreeSet<String>,
-    /// Lowest score that may be set.
+    /// The lowest OOM score adjustment that can be set.
     pub(super) oom_score_adj: i32,
-    /// Whether cgroups are version 2 only.
+    /// Whether the node uses only cgroup v2.
     pub(super) unified_cgroups: bool,
-    /// Whether the kernel bounds how much a cgroup may swap.
+    /// Whether the kernel supports cgroup swap limits.
     pub(super) swap_limits: bool,
 }
 
-/// The specification; `volumes` are mounts of the image's own.
-pub(super) fn oci_spec(spec: &ContainerSpec, user: &User, volumes: &[Mount], bounds: &Bounds) -> Value {
-    let mut oci = json!({
-        "ociVersion": "1.0.2",
-        "process": process(spec, user, bounds),
-        "root": { "path": "rootfs", "readonly": spec.security.read_only_root },
-        "mounts": mounts(spec, volumes),
-        "annotations": annotations(spec),
-        "linux": linux(spec, bounds),
-    });
-    // Without a UTS namespace of its own the container would rename the node.
-    if let (Some(hostname), Some(_)) = (&spec.hostname, &spec.namespaces.uts) {
-        oci["hostname"] = json!(hostname);
-    }
-    oci
+/// Returns the OCI spec. `volumes` are the mounts for the volumes that the image declares.
+pub(super) fn oci_spec(
+    spec: &ContainerSpec,
+    user: &User,
+    volumes: &[Mount],
+    bounds: &HostBounds,
+) -> Result<Value, RuntimeError> {
+    let mut root = Root::default();
+    root.set_path("rootfs".into()).set_readonly(Some(spec.security.read_only_root));
+    // Without its own UTS namespace, the container would change the node's host name.
+    let hostname = spec.hostname.clone().filter(|_| spec.namespaces.uts.is_some());
+    let annotations = annotations(spec).into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let mut oci = Spec::default();
+    oci.set_version("1.0.2".to_owned())
+        .set_process(Some(process(spec, user, bounds)?))
+        .set_root(Some(root))
+        .set_hostname(hostname)
+        .set_mounts(Some(mounts(spec, volumes)))
+        .set_annotations(Some(annotations.collect()))
+        .set_linux(Some(linux(spec, bounds)));
+    to_json(&oci)
 }
 
-/// By which a shim knows which containers are one pod, and what the pod itself tells its runtime.
-fn annotations(spec: &ContainerSpec) -> BTreeMap<&str, &str> {
-    let of_pod = spec.runner.runtime.iter().flat_map(|runtime| &runtime.annotations);
-    let mut all: BTreeMap<&str, &str> = of_pod.map(|(key, value)| (key.as_str(), value.as_str())).collect();
+/// Sorts the capabilities, which are hash sets, so that equal specs give equal bytes. Fails if a path is not UTF-8.
+fn to_json(oci: &Spec) -> Result<Value, RuntimeError> {
+    let mut json = serde_json::to_value(oci)
+        .map_err(|error| RuntimeError::Invalid(format!("cannot encode the OCI runtime spec: {error}")))?;
+    let sets = json["process"]["capabilities"].as_object_mut().into_iter().flat_map(|sets| sets.values_mut());
+    for names in sets.filter_map(Value::as_array_mut) {
+        names.sort_by(|left, right| left.as_str().cmp(&right.as_str()));
+    }
+    Ok(json)
+}
+
+/// Returns the annotations by which a shim groups containers into a pod, plus the pod's own annotations for its
+/// runtime.
+fn annotations(spec: &ContainerSpec) -> HashMap<&str, &str> {
+    let pod_annotations = spec.runner.runtime.iter().flat_map(|runtime| &runtime.annotations);
+    let mut merged: HashMap<&str, &str> = pod_annotations.map(|(key, value)| (key.as_str(), value.as_str())).collect();
     if !spec.runner.has_sandbox() {
-        all.insert(GROUP, &spec.owner.pod_uid);
-        return all;
+        merged.insert(SHIM_GROUP_ANNOTATION, &spec.owner.pod_uid);
+        return merged;
     }
     match &spec.runner.sandbox {
-        None => all.extend([(CONTAINER_TYPE, "sandbox"), (SANDBOX_ID, spec.id.as_str())]),
+        None => merged.extend([(CONTAINER_TYPE, "sandbox"), (SANDBOX_ID, spec.id.as_str())]),
         Some(sandbox) => {
             let name = spec.owner.container.as_str();
-            all.extend([(CONTAINER_TYPE, "container"), (SANDBOX_ID, sandbox.as_str()), (CONTAINER_NAME, name)]);
+            merged.extend([(CONTAINER_TYPE, "container"), (SANDBOX_ID, sandbox.as_str()), (CONTAINER_NAME, name)]);
         }
     }
-    all
+    merged
 }
 
-fn process(spec: &ContainerSpec, user: &User, bounds: &Bounds) -> Value {
-    let capabilities: Vec<&String> = spec.security.capabilities.intersection(&bounds.capabilities).collect();
-    let env: Vec<String> = spec.process.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    // For every user: `execve` clears them for all but root, and under `no_new_privs` a file grants only what was permitted before.
-    json!({
-        "terminal": spec.terminal,
-        "user": { "uid": user.uid, "gid": user.gid, "additionalGids": user.additional },
-        "args": spec.process.args,
-        "env": env,
-        "cwd": spec.process.cwd,
-        "capabilities": { "bounding": capabilities, "effective": capabilities, "permitted": capabilities },
-        "noNewPrivileges": spec.security.no_new_privileges,
-        "oomScoreAdj": spec.oom_score_adj.max(bounds.oom_score_adj),
-    })
+fn process(spec: &ContainerSpec, user: &User, bounds: &HostBounds) -> Result<Process, RuntimeError> {
+    let env = spec.process.env.iter().map(|(name, value)| format!("{name}={value}"));
+    let mut ids = oci::User::default();
+    ids.set_uid(user.uid).set_gid(user.gid).set_additional_gids(Some(user.additional.clone()));
+    let mut process = Process::default();
+    process
+        .set_terminal(Some(spec.terminal))
+        .set_user(ids)
+        .set_args(Some(spec.process.args.clone()))
+        .set_env(Some(env.collect()))
+        .set_cwd(PathBuf::from(&spec.process.cwd))
+        .set_capabilities(Some(capabilities(&spec.security.capabilities, bounds)?))
+        .set_rlimits(None)
+        .set_no_new_privileges(Some(spec.security.no_new_privileges))
+        .set_oom_score_adj(Some(spec.oom_score_adj.max(bounds.oom_score_adj)));
+    Ok(process)
 }
 
-fn mounts(spec: &ContainerSpec, volumes: &[Mount]) -> Vec<Value> {
+/// Capabilities are set for every user: `execve` clears them for non-root users, and under `no_new_privs` file
+/// capabilities grant only what was already permitted. Ambient capabilities would survive `execve`, so there are none.
+fn capabilities(requested: &BTreeSet<String>, bounds: &HostBounds) -> Result<LinuxCapabilities, RuntimeError> {
+    let granted = requested.intersection(&bounds.capabilities).map(|name| capability(name));
+    let granted: Capabilities = granted.collect::<Result<_, _>>()?;
+    let mut sets = LinuxCapabilities::default();
+    sets.set_bounding(Some(granted.clone()))
+        .set_effective(Some(granted.clone()))
+        .set_permitted(Some(granted))
+        .set_inheritable(None)
+        .set_ambient(None);
+    Ok(sets)
+}
+
+fn capability(name: &str) -> Result<Capability, RuntimeError> {
+    let known = name.strip_prefix("CAP_").and_then(|name| name.parse().ok());
+    known.ok_or_else(|| RuntimeError::Invalid(format!("cannot grant the unknown capability {name}")))
+}
+
+fn mounts(spec: &ContainerSpec, volumes: &[Mount]) -> Vec<oci::Mount> {
     let sys = if spec.security.privileged { "rw" } else { "ro" };
     let standard = [
         ("/proc", "proc", "proc", vec!["nosuid", "noexec", "nodev"]),
@@ -118,31 +170,31 @@ fn mounts(spec: &ContainerSpec, volumes: &[Mount]) -> Vec<Value> {
         ("/dev/mqueue", "mqueue", "mqueue", vec!["nosuid", "noexec", "nodev"]),
         ("/dev/shm", "tmpfs", "shm", vec!["nosuid", "noexec", "nodev", "mode=1777", "size=65536k"]),
         ("/sys", "sysfs", "sysfs", vec!["nosuid", "noexec", "nodev", sys]),
-        // Runtimes take this for either version. runc would give a `cgroup2` the label of SELinux, which the kernel refuses.
+        // Runtimes accept the type `cgroup` for both versions. runc would put the SELinux label on a `cgroup2` mount,
+        // which the kernel rejects.
         ("/sys/fs/cgroup", "cgroup", "cgroup", vec!["nosuid", "noexec", "nodev", "relatime", sys]),
     ];
-    // A volume may stand in for a standard mount, such as one for /dev/shm. One for /dev brings what belongs below it.
+    // A volume may replace a standard mount such as /dev/shm. A volume at /dev also replaces the mounts below it.
     let is_mounted = |destination: &str| spec.mounts.iter().any(|mount| mount.is_at(destination));
     let replaced =
         |destination: &str| is_mounted(destination) || (destination.starts_with("/dev/") && is_mounted("/dev"));
     let standard = standard.into_iter().filter(|(destination, ..)| !replaced(destination));
-    let standard = standard.map(|(destination, kind, source, options)| {
-        json!({ "destination": destination, "type": kind, "source": source, "options": options })
-    });
-    let own_users = spec.namespaces.users.is_some();
+    let standard =
+        standard.map(|(destination, kind, source, options)| oci_mount(destination, kind, Path::new(source), &options));
+    let has_userns = spec.namespaces.users.is_some();
     // The image's volumes first, so that none can hide a volume of the pod.
-    let binds = volumes.iter().chain(outermost_first(&spec.mounts)).map(|mount| bind(mount, own_users));
+    let binds = volumes.iter().chain(outermost_first(&spec.mounts)).map(|mount| bind(mount, has_userns));
     standard.chain(binds).collect()
 }
 
-/// A mount hides what was mounted below it before.
+/// Sorts mounts by depth, because a mount hides earlier mounts below it.
 fn outermost_first(mounts: &[Mount]) -> Vec<&Mount> {
     let mut mounts: Vec<&Mount> = mounts.iter().collect();
     mounts.sort_by_key(|mount| Path::new(&mount.destination).components().count());
     mounts
 }
 
-fn bind(mount: &Mount, own_users: bool) -> Value {
+fn bind(mount: &Mount, has_userns: bool) -> oci::Mount {
     let access = match (mount.read_only, mount.recursive_read_only) {
         (true, true) => "rro",
         (true, false) => "ro",
@@ -150,14 +202,25 @@ fn bind(mount: &Mount, own_users: bool) -> Value {
     };
     let mut options = vec!["rbind", mount.propagation, access];
     options.extend(mount.no_exec.then_some("noexec"));
-    if own_users {
-        options.extend(locked(&mount.source));
+    if has_userns {
+        options.extend(locked_flags(&mount.source));
     }
-    json!({ "destination": mount.destination, "type": "bind", "source": mount.source, "options": options })
+    oci_mount(&mount.destination, "bind", &mount.source, &options)
 }
 
-/// How something is mounted on the node. A pod with users of its own may not undo it, so it has to ask for the same.
-fn locked(source: &Path) -> Vec<&'static str> {
+fn oci_mount(destination: &str, kind: &str, source: &Path, options: &[&str]) -> oci::Mount {
+    let mut mount = oci::Mount::default();
+    mount
+        .set_destination(destination.into())
+        .set_typ(Some(kind.to_owned()))
+        .set_source(Some(source.to_owned()))
+        .set_options(Some(options.iter().copied().map(str::to_owned).collect()));
+    mount
+}
+
+/// Returns the flags of the host mount. They are locked in a user namespace, so the bind mount must request the same
+/// ones.
+fn locked_flags(source: &Path) -> Vec<&'static str> {
     let flags = statvfs(source).map_or(FsFlags::empty(), |stat| stat.flags());
     let all = [
         (FsFlags::ST_NOSUID, "nosuid"),
@@ -168,35 +231,42 @@ fn locked(source: &Path) -> Vec<&'static str> {
     all.into_iter().filter(|(flag, _)| flags.contains(*flag)).map(|(_, option)| option).collect()
 }
 
-fn linux(spec: &ContainerSpec, bounds: &Bounds) -> Value {
-    let masked = if spec.security.unmasked { Vec::new() } else { masked_paths(Path::new(CPUS)) };
-    let read_only: &[&str] = if spec.security.unmasked { &[] } else { &READ_ONLY };
-    let without_devices = spec.runner.runtime.as_ref().is_some_and(|runtime| runtime.handler.without_devices);
-    let has_devices = spec.security.privileged && !without_devices;
-    let of_node = if has_devices { host_devices(Path::new("/dev")) } else { Vec::new() };
-    let is_replaced = |path: &Value| spec.devices.iter().any(|device| *path == device.path);
-    let of_node = of_node.into_iter().filter(|device| !is_replaced(&device["path"]));
-    let devices: Vec<Value> = of_node.chain(spec.devices.iter().map(given_device)).collect();
-    let mut linux = json!({
-        "cgroupsPath": spec.cgroup,
-        "namespaces": namespaces(spec, bounds),
-        "resources": resources(spec, bounds),
-        "devices": devices,
-        "maskedPaths": masked,
-        "readonlyPaths": read_only,
-    });
-    let is_asked = |mode: &&str| spec.mounts.iter().any(|mount| mount.propagation == *mode);
-    if let Some(mode) = ["rshared", "rslave"].into_iter().find(is_asked) {
-        linux["rootfsPropagation"] = json!(mode);
-    }
-    if let Some(users) = &spec.namespaces.users {
-        let ids = json!([{ "containerID": 0, "hostID": users.range.root(), "size": COUNT }]);
-        (linux["uidMappings"], linux["gidMappings"]) = (ids.clone(), ids);
-    }
+fn linux(spec: &ContainerSpec, bounds: &HostBounds) -> Linux {
+    let masked = if spec.security.unmasked { Vec::new() } else { masked_paths(Path::new(CPU_SYSFS)) };
+    let read_only = if spec.security.unmasked { Vec::new() } else { READ_ONLY.map(str::to_owned).into() };
+    let is_requested = |mode: &&str| spec.mounts.iter().any(|mount| mount.propagation == *mode);
+    let propagation = ["rshared", "rslave"].into_iter().find(is_requested);
+    let ids = spec.namespaces.users.as_ref().map(|users| vec![id_mapping(users)]);
+    let mut linux = Linux::default();
+    linux
+        .set_cgroups_path(Some(PathBuf::from(&spec.cgroup)))
+        .set_namespaces(Some(namespaces(spec, bounds)))
+        .set_resources(Some(resources(spec, bounds)))
+        .set_devices(Some(devices(spec)))
+        .set_masked_paths(Some(masked))
+        .set_readonly_paths(Some(read_only))
+        .set_rootfs_propagation(propagation.map(str::to_owned))
+        .set_uid_mappings(ids.clone())
+        .set_gid_mappings(ids);
     linux
 }
 
-/// The counters of thermal throttling tell a container what runs beside it.
+fn id_mapping(users: &PodUserNamespace) -> LinuxIdMapping {
+    let mapping = LinuxIdMappingBuilder::default().container_id(0_u32).host_id(users.range.root()).size(IDS_PER_POD);
+    mapping.build().expect("all fields are set")
+}
+
+/// Returns the container's block devices, after the node's devices if it is privileged.
+fn devices(spec: &ContainerSpec) -> Vec<LinuxDevice> {
+    let without_devices = spec.runner.runtime.as_ref().is_some_and(|runtime| runtime.handler.without_devices);
+    let has_devices = spec.security.privileged && !without_devices;
+    let node_devices = if has_devices { devices_below(Path::new("/dev")) } else { Vec::new() };
+    let is_replaced = |path: &Path| spec.devices.iter().any(|device| path.as_os_str() == device.path.as_str());
+    let node_devices = node_devices.into_iter().filter(|device| !is_replaced(device.path()));
+    node_devices.chain(spec.devices.iter().map(oci_device)).collect()
+}
+
+/// Also masks the thermal throttle counters, which leak information about other workloads.
 fn masked_paths(cpus: &Path) -> Vec<String> {
     let counters =
         std::fs::read_dir(cpus).into_iter().flatten().flatten().map(|cpu| cpu.path().join("thermal_throttle"));
@@ -205,103 +275,155 @@ fn masked_paths(cpus: &Path) -> Vec<String> {
     MASKED.map(str::to_owned).into_iter().chain(counters).collect()
 }
 
-fn namespaces(spec: &ContainerSpec, bounds: &Bounds) -> Vec<Value> {
+fn namespaces(spec: &ContainerSpec, bounds: &HostBounds) -> Vec<LinuxNamespace> {
     let paths = &spec.namespaces;
-    let users = paths.users.as_ref().map(|users| &users.namespace);
-    let pinned =
-        [("user", users), ("network", paths.net.as_ref()), ("ipc", paths.ipc.as_ref()), ("uts", paths.uts.as_ref())];
-    let pinned = pinned.into_iter().filter_map(|(kind, path)| Some(json!({ "type": kind, "path": path? })));
+    let pinned = [
+        (LinuxNamespaceType::User, paths.users.as_ref().map(|users| &users.namespace)),
+        (LinuxNamespaceType::Network, paths.net.as_ref()),
+        (LinuxNamespaceType::Ipc, paths.ipc.as_ref()),
+        (LinuxNamespaceType::Uts, paths.uts.as_ref()),
+    ];
+    let pinned = pinned.into_iter().filter_map(|(kind, path)| Some(namespace(kind, Some(path?.clone()))));
     let pid = match &paths.processes {
-        ProcessNamespace::Own => Some(json!({ "type": "pid" })),
-        ProcessNamespace::Joined { pid, .. } => Some(json!({ "type": "pid", "path": format!("/proc/{pid}/ns/pid") })),
+        ProcessNamespace::Own => Some(namespace(LinuxNamespaceType::Pid, None)),
+        ProcessNamespace::Joined { pid, .. } => {
+            Some(namespace(LinuxNamespaceType::Pid, Some(format!("/proc/{pid}/ns/pid").into())))
+        }
         ProcessNamespace::Node => None,
     };
-    let cgroup = (bounds.unified_cgroups && !spec.security.privileged).then(|| json!({ "type": "cgroup" }));
-    pinned.chain(pid).chain(cgroup).chain([json!({ "type": "mount" })]).collect()
+    let has_cgroup_namespace = bounds.unified_cgroups && !spec.security.privileged;
+    let cgroup = has_cgroup_namespace.then(|| namespace(LinuxNamespaceType::Cgroup, None));
+    pinned.chain(pid).chain(cgroup).chain([namespace(LinuxNamespaceType::Mount, None)]).collect()
 }
 
-fn resources(spec: &ContainerSpec, bounds: &Bounds) -> Value {
+/// The container joins the namespace at `path`, or gets a new one if there is no path.
+fn namespace(kind: LinuxNamespaceType, path: Option<PathBuf>) -> LinuxNamespace {
+    let mut namespace = LinuxNamespace::default();
+    namespace.set_typ(kind).set_path(path);
+    namespace
+}
+
+fn resources(spec: &ContainerSpec, bounds: &HostBounds) -> LinuxResources {
     let limits = &spec.limits;
-    let mut cpu = json!({ "shares": limits.cpu_shares, "period": limits.cpu_period_us });
-    if let Some(quota) = limits.cpu_quota_us {
-        cpu["quota"] = json!(quota);
-    }
-    let mut devices = vec![json!({ "allow": spec.security.privileged, "access": "rwm" })];
-    devices.extend(spec.devices.iter().map(device_rule));
-    let mut resources = json!({ "devices": devices, "cpu": cpu });
-    if let Some(bytes) = limits.memory_bytes {
-        resources["memory"] = memory(bytes, bounds);
-    }
-    if bounds.unified_cgroups {
-        // A server that lost one of its processes would go on half dead.
-        resources["unified"] = json!({ "memory.oom.group": "1" });
-    }
+    let mut cpu = LinuxCpu::default();
+    cpu.set_shares(Some(limits.cpu_shares)).set_period(Some(limits.cpu_period_us)).set_quota(limits.cpu_quota_us);
+    let mut all_devices = LinuxDeviceCgroup::default();
+    all_devices.set_allow(spec.security.privileged).set_access(Some("rwm".to_owned()));
+    let devices = [all_devices].into_iter().chain(spec.devices.iter().map(device_rule));
+    // OOM-kill the whole container: a server that loses one process would keep running in a broken state.
+    let unified = bounds.unified_cgroups.then(|| HashMap::from([("memory.oom.group".to_owned(), "1".to_owned())]));
+    let mut resources = LinuxResources::default();
+    resources
+        .set_devices(Some(devices.collect()))
+        .set_cpu(Some(cpu))
+        .set_memory(limits.memory_bytes.map(|bytes| memory_limit(bytes, bounds)))
+        .set_unified(unified);
     resources
 }
 
-/// Whoever may use so much memory may not use more by swapping. `swap` counts both.
-pub(super) fn memory(bytes: i64, bounds: &Bounds) -> Value {
-    if bounds.swap_limits { json!({ "limit": bytes, "swap": bytes }) } else { json!({ "limit": bytes }) }
+/// Returns a memory limit that cannot be exceeded by swapping. The `swap` value is memory plus swap.
+fn memory_limit(bytes: i64, bounds: &HostBounds) -> LinuxMemory {
+    let mut memory = LinuxMemory::default();
+    memory.set_limit(Some(bytes)).set_swap(bounds.swap_limits.then_some(bytes));
+    memory
 }
 
-fn given_device(device: &Device) -> Value {
-    let Device { path, major, minor, mode, owner: (uid, gid), .. } = device;
-    json!({
-        "path": path, "type": "b", "major": major, "minor": minor, "fileMode": mode, "uid": uid, "gid": gid,
-    })
+/// Returns [`memory_limit`] as JSON.
+pub(super) fn memory(bytes: i64, bounds: &HostBounds) -> Value {
+    json!(memory_limit(bytes, bounds))
 }
 
-/// What the container may do with a device that it is given.
-fn device_rule(device: &Device) -> Value {
+fn oci_device(device: &Device) -> LinuxDevice {
+    let (uid, gid) = device.owner;
+    let mut entry = LinuxDevice::default();
+    entry
+        .set_path(PathBuf::from(&device.path))
+        .set_typ(LinuxDeviceType::B)
+        .set_major(device_number(device.major))
+        .set_minor(device_number(device.minor))
+        .set_file_mode(Some(device.mode))
+        .set_uid(Some(uid))
+        .set_gid(Some(gid));
+    entry
+}
+
+/// Returns the device cgroup rule for a device assigned to the container.
+fn device_rule(device: &Device) -> LinuxDeviceCgroup {
     let access = if device.read_only { "rm" } else { "rwm" };
-    json!({ "allow": true, "type": "b", "major": device.major, "minor": device.minor, "access": access })
+    let mut rule = LinuxDeviceCgroup::default();
+    rule.set_allow(true)
+        .set_typ(Some(LinuxDeviceType::B))
+        .set_major(Some(device_number(device.major)))
+        .set_minor(Some(device_number(device.minor)))
+        .set_access(Some(access.to_owned()));
+    rule
 }
 
-/// The node's devices, for privileged containers.
-pub(super) fn host_devices(directory: &Path) -> Vec<Value> {
-    const OWN: [&str; 6] = ["pts", "shm", "mqueue", "fd", "console", "ptmx"];
+fn device_number(number: u64) -> i64 {
+    i64::try_from(number).expect("the kernel's major and minor numbers have at most 32 bits")
+}
+
+/// Returns the devices in a directory of the node and its subdirectories, except those that are created per container.
+fn devices_below(directory: &Path) -> Vec<LinuxDevice> {
+    const PER_CONTAINER: [&str; 6] = ["pts", "shm", "mqueue", "fd", "console", "ptmx"];
     let Ok(entries) = std::fs::read_dir(directory) else { return Vec::new() };
-    let named = entries.flatten().filter(|entry| !OWN.iter().any(|own| entry.file_name() == *own));
-    named.flat_map(|entry| device(&entry)).collect()
+    let named = entries
+        .flatten()
+        .filter(|entry| !PER_CONTAINER.iter().any(|per_container| entry.file_name() == *per_container));
+    named.flat_map(|entry| entry_devices(&entry)).collect()
 }
 
-fn device(entry: &std::fs::DirEntry) -> Vec<Value> {
+/// Returns [`devices_below`] as JSON.
+pub(super) fn host_devices(directory: &Path) -> Vec<Value> {
+    devices_below(directory).iter().map(|device| json!(device)).collect()
+}
+
+fn entry_devices(entry: &std::fs::DirEntry) -> Vec<LinuxDevice> {
     match entry.metadata() {
-        Ok(found) if found.is_dir() => host_devices(&entry.path()),
-        Ok(found) => device_node(&entry.path(), &found).into_iter().collect(),
+        Ok(found) if found.is_dir() => devices_below(&entry.path()),
+        Ok(found) => host_device(&entry.path(), &found).into_iter().collect(),
         Err(_) => Vec::new(),
     }
 }
 
-/// A device of the node as a container has it; `None` if it is something else.
-pub(super) fn device_node(path: &Path, found: &std::fs::Metadata) -> Option<Value> {
-    use std::os::unix::fs::MetadataExt;
+/// Returns the OCI entry for a host device, or `None` if the file is not a device.
+fn host_device(path: &Path, found: &std::fs::Metadata) -> Option<LinuxDevice> {
     let kind = found.file_type();
-    let letter = match (kind.is_char_device(), kind.is_block_device()) {
-        (true, _) => "c",
-        (_, true) => "b",
+    let kind = match (kind.is_char_device(), kind.is_block_device()) {
+        (true, _) => LinuxDeviceType::C,
+        (_, true) => LinuxDeviceType::B,
         _ => return None,
     };
-    let (major, minor) = (nix::sys::stat::major(found.rdev()), nix::sys::stat::minor(found.rdev()));
-    Some(json!({
-        "path": path, "type": letter, "major": major, "minor": minor,
-        "fileMode": found.mode() & 0o777, "uid": found.uid(), "gid": found.gid(),
-    }))
+    let mut device = LinuxDevice::default();
+    device
+        .set_path(path.to_owned())
+        .set_typ(kind)
+        .set_major(device_number(nix::sys::stat::major(found.rdev())))
+        .set_minor(device_number(nix::sys::stat::minor(found.rdev())))
+        .set_file_mode(Some(found.mode() & 0o777))
+        .set_uid(Some(found.uid()))
+        .set_gid(Some(found.gid()));
+    Some(device)
 }
 
-impl Bounds {
-    /// What this process may hand on, read from /proc.
-    pub(super) fn of_this_process() -> Bounds {
+/// Returns [`host_device`] as JSON.
+pub(super) fn device_node(path: &Path, found: &std::fs::Metadata) -> Option<Value> {
+    host_device(path, found).map(|device| json!(device))
+}
+
+impl HostBounds {
+    /// Reads this process's bounds from /proc.
+    pub(super) fn of_this_process() -> HostBounds {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let mask = |name: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(name));
             line.and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok()).unwrap_or(0)
         };
-        let own = std::fs::read_to_string("/proc/self/oom_score_adj").unwrap_or_default();
-        let own = own.trim().parse().unwrap_or(0);
-        Bounds {
-            capabilities: names(mask("CapBnd:") & mask("CapPrm:")),
-            oom_score_adj: if mask("CapEff:") & (1 << SYS_RESOURCE) == 0 { own } else { -1000 },
+        let agent_score = std::fs::read_to_string("/proc/self/oom_score_adj").unwrap_or_default();
+        let agent_score = agent_score.trim().parse().unwrap_or(0);
+        HostBounds {
+            capabilities: capability_names(mask("CapBnd:") & mask("CapPrm:")),
+            oom_score_adj: if mask("CapEff:") & (1 << SYS_RESOURCE) == 0 { agent_score } else { -1000 },
             unified_cgroups: Path::new("/sys/fs/cgroup/cgroup.controllers").exists(),
             swap_limits: has_swap_limits(),
         }
@@ -309,16 +431,16 @@ impl Bounds {
 }
 
 fn has_swap_limits() -> bool {
-    let own = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let own = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
+    let agent_cgroup = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let agent_cgroup = agent_cgroup.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
     let root = Path::new("/sys/fs/cgroup");
-    root.join("memory/memory.memsw.limit_in_bytes").exists() || root.join(own).join("memory.swap.max").exists()
+    root.join("memory/memory.memsw.limit_in_bytes").exists() || root.join(agent_cgroup).join("memory.swap.max").exists()
 }
 
 const SYS_RESOURCE: u32 = 24;
 
-/// Capabilities by their number in the kernel.
-const BY_NUMBER: [&str; 41] = [
+/// Capability names, indexed by their kernel number.
+const CAPABILITY_NAMES: [&str; 41] = [
     "CHOWN",
     "DAC_OVERRIDE",
     "DAC_READ_SEARCH",
@@ -362,21 +484,78 @@ const BY_NUMBER: [&str; 41] = [
     "CHECKPOINT_RESTORE",
 ];
 
-fn names(mask: u64) -> BTreeSet<String> {
-    let held = BY_NUMBER.iter().enumerate().filter(|(number, _)| mask & (1 << number) != 0);
+fn capability_names(mask: u64) -> BTreeSet<String> {
+    let held = CAPABILITY_NAMES.iter().enumerate().filter(|(number, _)| mask & (1 << number) != 0);
     held.map(|(_, name)| format!("CAP_{name}")).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use xebec_node_plan::user_range::UserRange;
+    use std::os::unix::ffi::OsStrExt;
 
-    use super::super::runtime::{NamespacePaths, PodUsers};
+    use xebec_node_plan::sandbox::user_range::UserRange;
+
+    use super::super::runtime::NamespacePaths;
     use super::*;
 
+    fn all_capabilities() -> HostBounds {
+        let capabilities = capability_names(u64::MAX);
+        HostBounds { capabilities, oom_score_adj: -1000, unified_cgroups: false, swap_limits: false }
+    }
+
     #[test]
-    fn who_may_use_so_much_memory_may_not_swap_besides() {
-        let mut bounds = Bounds::of_this_process();
+    fn library_defaults_do_not_reach_the_spec() {
+        let mut spec = ContainerSpec { hostname: Some("web".to_owned()), ..ContainerSpec::default() };
+        spec.security.unmasked = true;
+        spec.namespaces.processes = ProcessNamespace::Node;
+        let mut oci = oci_spec(&spec, &User::default(), &[], &all_capabilities()).unwrap();
+        let mounts = oci["mounts"].take();
+        let expected = json!({
+            "ociVersion": "1.0.2",
+            "process": {
+                "terminal": false, "user": { "uid": 0, "gid": 0, "additionalGids": [] },
+                "args": [], "env": [], "cwd": "",
+                "capabilities": { "bounding": [], "effective": [], "permitted": [] },
+                "noNewPrivileges": false, "oomScoreAdj": 0,
+            },
+            "root": { "path": "rootfs", "readonly": false },
+            "mounts": null,
+            "annotations": { SHIM_GROUP_ANNOTATION: "" },
+            "linux": {
+                "cgroupsPath": "", "namespaces": [{ "type": "mount" }],
+                "resources": { "devices": [{ "allow": false, "access": "rwm" }], "cpu": { "shares": 0, "period": 0 } },
+                "devices": [], "maskedPaths": [], "readonlyPaths": [],
+            },
+        });
+        assert_eq!(oci, expected);
+        let options = ["nosuid", "noexec", "nodev"];
+        assert_eq!(mounts[0], json!({ "destination": "/proc", "type": "proc", "source": "proc", "options": options }));
+        assert_eq!(mounts.as_array().unwrap().len(), 7);
+    }
+
+    #[test]
+    fn every_capability_of_the_node_can_be_granted_and_names_are_sorted() {
+        let (mut spec, bounds) = (ContainerSpec::default(), all_capabilities());
+        let names = &bounds.capabilities;
+        spec.security.capabilities = names.iter().cloned().chain(["CAP_UNKNOWN".to_owned()]).collect();
+        let oci = oci_spec(&spec, &User::default(), &[], &bounds).unwrap();
+        assert_eq!(
+            oci["process"]["capabilities"],
+            json!({ "bounding": names, "effective": names, "permitted": names })
+        );
+    }
+
+    #[test]
+    fn path_that_is_not_utf8_is_an_error() {
+        let source = PathBuf::from(std::ffi::OsStr::from_bytes(b"/\xff"));
+        let spec = ContainerSpec { mounts: vec![Mount { source, ..Mount::default() }], ..ContainerSpec::default() };
+        let error = oci_spec(&spec, &User::default(), &[], &all_capabilities()).unwrap_err().to_string();
+        assert!(error.contains("UTF-8"), "{error}");
+    }
+
+    #[test]
+    fn memory_limit_includes_swap() {
+        let mut bounds = HostBounds::of_this_process();
         bounds.swap_limits = true;
         assert_eq!(memory(1 << 20, &bounds), json!({ "limit": 1 << 20, "swap": 1 << 20 }));
         bounds.swap_limits = false;
@@ -384,22 +563,22 @@ mod tests {
     }
 
     #[test]
-    fn a_container_that_lacks_memory_ends_as_a_whole() {
-        let bounds = Bounds { unified_cgroups: true, ..Bounds::of_this_process() };
-        let oci = oci_spec(&ContainerSpec::default(), &User::default(), &[], &bounds);
+    fn oom_kills_whole_container_on_cgroup_v2() {
+        let bounds = HostBounds { unified_cgroups: true, ..HostBounds::of_this_process() };
+        let oci = oci_spec(&ContainerSpec::default(), &User::default(), &[], &bounds).unwrap();
         assert_eq!(oci["linux"]["resources"]["unified"], json!({ "memory.oom.group": "1" }));
     }
 
     #[test]
-    fn a_device_that_is_only_read_is_given_so() {
+    fn read_only_device_denies_writes() {
         let device = Device { path: "/dev/xvda".to_owned(), major: 8, minor: 16, read_only: true, ..Device::default() };
-        assert_eq!(given_device(&device)["path"], "/dev/xvda");
-        assert_eq!(device_rule(&device)["access"], "rm");
-        assert_eq!(device_rule(&Device { read_only: false, ..device })["access"], "rwm");
+        assert_eq!(json!(oci_device(&device))["path"], "/dev/xvda");
+        assert_eq!(json!(device_rule(&device))["access"], "rm");
+        assert_eq!(json!(device_rule(&Device { read_only: false, ..device }))["access"], "rwm");
     }
 
     #[test]
-    fn no_mount_hides_another_however_they_are_listed() {
+    fn mounts_are_sorted_outermost_first() {
         let mount = |destination: &str| Mount { destination: destination.to_owned(), ..Mount::default() };
         let mounts = ["/data/cache/", "/srv", "/data", "/data/cache/hot"].map(mount);
         let order: Vec<&str> = outermost_first(&mounts).iter().map(|mount| mount.destination.as_str()).collect();
@@ -408,24 +587,24 @@ mod tests {
     }
 
     #[test]
-    fn containers_have_the_users_of_their_pod() {
+    fn container_joins_pod_user_namespace() {
         let range = UserRange::free(&BTreeSet::new()).unwrap();
-        let users = Some(PodUsers { range, namespace: "/pods/u/ns/users".into() });
+        let users = Some(PodUserNamespace { range, namespace: "/pods/u/ns/users".into() });
         let namespaces = NamespacePaths { users, ..NamespacePaths::default() };
         let spec = ContainerSpec { namespaces, ..ContainerSpec::default() };
-        let oci = oci_spec(&spec, &User::default(), &[], &Bounds::of_this_process());
+        let oci = oci_spec(&spec, &User::default(), &[], &HostBounds::of_this_process()).unwrap();
         let ids = json!([{ "containerID": 0, "hostID": range.root(), "size": 65_536 }]);
         assert_eq!([&oci["linux"]["uidMappings"], &oci["linux"]["gidMappings"]], [&ids, &ids]);
         assert_eq!(oci["linux"]["namespaces"][0], json!({ "type": "user", "path": "/pods/u/ns/users" }));
-        let plain = oci_spec(&ContainerSpec::default(), &User::default(), &[], &Bounds::of_this_process());
+        let plain = oci_spec(&ContainerSpec::default(), &User::default(), &[], &HostBounds::of_this_process()).unwrap();
         assert_eq!(plain["linux"].get("uidMappings"), None);
     }
 
     #[test]
-    fn mounts_below_a_read_only_one_are_read_only_if_that_is_asked_for() {
+    fn recursive_read_only_uses_rro_option() {
         let option = |read_only, recursive_read_only| {
             let mount = Mount { read_only, recursive_read_only, ..Mount::default() };
-            bind(&mount, false)["options"][2].as_str().unwrap().to_owned()
+            json!(bind(&mount, false))["options"][2].as_str().unwrap().to_owned()
         };
         assert_eq!([option(true, true), option(true, false), option(false, false)], ["rro", "ro", "rw"]);
     }

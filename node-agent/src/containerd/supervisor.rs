@@ -1,8 +1,8 @@
-//! A containerd of the agent's own.
+//! Runs and supervises the agent's own containerd.
 //!
-//! It runs under the data directory with root, state and socket of its own, so that several nodes fit on one machine, and it
-//! outlives a killed agent: the next one finds it by its socket. When it dies it is started again; the shims and with them the
-//! containers do not notice. A deliberate shutdown stops it; containers go on under their shims.
+//! It has its own root, state and socket under the data directory, so that several nodes can share a machine. It
+//! survives if the agent is killed, and the next agent finds it by its socket. If it dies, it is restarted without
+//! affecting shims or containers. A clean agent shutdown stops it; containers keep running under their shims.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -15,54 +15,47 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use xebec_node_host::activity::Activity;
 
-use crate::facts::Activity;
+/// Startup fails if containerd makes no progress for this long.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
+/// Interval between warnings about a slow start.
+const SLOW_START_LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval for polling the socket during startup.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Interval for polling a containerd that an earlier agent process started.
+const LIVENESS_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Delay before a restart, to avoid a tight crash loop.
+const RESTART_DELAY: Duration = Duration::from_millis(200);
+/// Time between SIGTERM and SIGKILL.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A containerd that starts is given up when it has made no progress for so long.
-const START: Duration = Duration::from_secs(300);
-/// Between two log lines about a slow start.
-const START_NOTICE: Duration = Duration::from_secs(30);
-/// Between two looks at its socket while it starts.
-const START_STEP: Duration = Duration::from_millis(25);
-/// Between two looks at a containerd that another agent process started.
-const LOOK: Duration = Duration::from_secs(1);
-/// Before it is started again: it does not crash in a tight loop.
-const PAUSE: Duration = Duration::from_millis(200);
-/// From SIGTERM until SIGKILL.
-const STOP: Duration = Duration::from_secs(10);
-
-/// containerd cannot be run.
+/// Why containerd cannot be run.
 #[derive(Debug, thiserror::Error)]
 pub enum SupervisorError {
-    /// A file or directory of it cannot be made.
+    /// One of its files or directories cannot be created.
     #[error("cannot prepare {path}")]
     Prepare {
-        /// Which one.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: std::io::Error,
     },
-    /// The program cannot be started.
+    /// The binary cannot be started.
     #[error("cannot start {binary}")]
     Start {
-        /// Which program.
         binary: PathBuf,
-        /// Why not.
         #[source]
         source: std::io::Error,
     },
-    /// It does not answer.
-    #[error("containerd does not answer at {address}: it has exited, or made no progress for {START:?}; see {log}")]
-    Silent {
-        /// Its socket.
-        address: PathBuf,
-        /// Its log.
-        log: PathBuf,
-    },
+    /// The process does not accept connections.
+    #[error(
+        "containerd is not responding at {address}: it has exited, or made no progress for {START_TIMEOUT:?}; \
+         see {log}"
+    )]
+    Silent { address: PathBuf, log: PathBuf },
 }
 
-/// The socket of a containerd that runs under this directory.
+/// Returns the socket path of a containerd that runs under this directory.
 pub fn socket(directory: &Path) -> PathBuf {
     directory.join("c.sock")
 }
@@ -80,39 +73,40 @@ struct Daemon {
     binary: PathBuf,
 }
 
-/// A containerd that does not answer yet. It is killed when the wait for it ends, or it would hold the next one's database.
+/// A containerd that is not responding yet. It is killed on drop, because it would otherwise keep the database locked
+/// against its successor.
 struct Starting(Option<Child>);
 
 impl Drop for Starting {
     fn drop(&mut self) {
         let running = self.0.as_mut().filter(|child| child.id().is_some());
         if let Some(Err(error)) = running.map(Child::start_kill) {
-            tracing::warn!(%error, "a containerd that does not answer cannot be killed");
+            tracing::warn!(%error, "failed to kill an unresponsive containerd");
         }
     }
 }
 
 impl Supervisor {
-    /// Starts containerd under `directory`, or finds the one that runs there, and keeps it running.
+    /// Starts containerd under `directory`, or adopts the one that is running there, and keeps it running.
     pub async fn start(directory: &Path, binary: &Path) -> Result<Supervisor, SupervisorError> {
         let daemon = Daemon { directory: directory.to_owned(), binary: binary.to_owned() };
         daemon.prepare()?;
-        let child = if daemon.answers().await { None } else { Some(daemon.spawn().await?) };
+        let child = if daemon.is_listening().await { None } else { Some(daemon.spawn().await?) };
         let stop = CancellationToken::new();
-        let task = tokio::spawn(daemon.clone().keep(child, stop.clone()));
+        let task = tokio::spawn(daemon.clone().supervise(child, stop.clone()));
         Ok(Supervisor { daemon, stop, task })
     }
 
-    /// Its socket.
+    /// Returns containerd's socket path.
     pub fn address(&self) -> PathBuf {
         self.daemon.address()
     }
 
-    /// Stops it. Containers go on.
+    /// Stops containerd. Containers keep running.
     pub async fn shutdown(self) {
         self.stop.cancel();
         if let Err(error) = self.task.await {
-            tracing::warn!(%error, "the supervisor of containerd ended badly");
+            tracing::warn!(%error, "the containerd supervisor task failed");
         }
     }
 }
@@ -130,7 +124,7 @@ impl Daemon {
         self.directory.join("log")
     }
 
-    /// Its images and what it knows of them.
+    /// containerd's root directory, with images and metadata.
     fn root(&self) -> PathBuf {
         self.directory.join("root")
     }
@@ -143,14 +137,14 @@ impl Daemon {
         let failed = |path: PathBuf| move |source| SupervisorError::Prepare { path, source };
         let root = self.root();
         std::fs::create_dir_all(&root).map_err(failed(root.clone()))?;
-        // Some versions of containerd let every user of the machine read what they know of images.
+        // Some containerd versions make their image metadata world-readable.
         std::fs::set_permissions(&root, Permissions::from_mode(0o700)).map_err(failed(root.clone()))?;
         let config = self.config_text();
         std::fs::write(self.config(), config).map_err(failed(self.config()))
     }
 
-    /// Plugins that we do not use, and that cost start time or fail where they are not supported, are off. Kubernetes' interface is one of
-    /// them in containerd 1, and four in 2, where it also brings NRI. Later versions understand version 2 of the configuration too.
+    /// Disables unused plugins that slow down startup or fail where unsupported. CRI is one plugin in containerd 1 and
+    /// four in containerd 2, which also adds NRI. Later versions still accept configuration version 2.
     fn config_text(&self) -> String {
         const UNUSED: [&str; 11] = [
             "io.containerd.cri.v1.images",
@@ -173,11 +167,11 @@ impl Daemon {
         )
     }
 
-    async fn answers(&self) -> bool {
+    async fn is_listening(&self) -> bool {
         tokio::net::UnixStream::connect(self.address()).await.is_ok()
     }
 
-    /// Starts it and waits until it answers.
+    /// Starts containerd and waits until it accepts connections.
     async fn spawn(&self) -> Result<Child, SupervisorError> {
         let failed = |source| SupervisorError::Prepare { path: self.log(), source };
         let log = File::options().create(true).append(true).open(self.log()).map_err(failed)?;
@@ -187,9 +181,9 @@ impl Daemon {
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(failed)?)
             .stderr(log)
-            // It would say there that the agent is ready.
+            // Otherwise containerd would notify systemd that the agent is ready.
             .env_remove("NOTIFY_SOCKET")
-            // A signal to the agent's terminal is not meant for containerd.
+            // Signals from the agent's terminal must not reach containerd.
             .process_group(0)
             .spawn()
             .map_err(|source| SupervisorError::Start { binary: self.binary.clone(), source })?;
@@ -197,68 +191,68 @@ impl Daemon {
             std::fs::write(self.pid_file(), pid.to_string()).map_err(failed)?;
         }
         let mut starting = Starting(Some(child));
-        let (mut activity, mut noticed) = (Activity::default(), tokio::time::Instant::now());
+        let (mut activity, mut last_warning) = (Activity::default(), tokio::time::Instant::now());
         while let Some(child) = &mut starting.0
             && matches!(child.try_wait(), Ok(None))
-            && activity.idle_time(child.id()) < START
+            && activity.idle_time(child.id()) < START_TIMEOUT
         {
-            if self.answers().await {
-                return Ok(starting.0.take().expect("it was there a moment ago"));
+            if self.is_listening().await {
+                return Ok(starting.0.take().expect("checked by the loop condition"));
             }
-            if noticed.elapsed() >= START_NOTICE {
+            if last_warning.elapsed() >= SLOW_START_LOG_INTERVAL {
                 tracing::warn!(log = %self.log().display(), "containerd is still starting");
-                noticed = tokio::time::Instant::now();
+                last_warning = tokio::time::Instant::now();
             }
-            tokio::time::sleep(START_STEP).await;
+            tokio::time::sleep(START_POLL_INTERVAL).await;
         }
         Err(SupervisorError::Silent { address: self.address(), log: self.log() })
     }
 
-    async fn keep(self, mut child: Option<Child>, stop: CancellationToken) {
+    async fn supervise(self, mut child: Option<Child>, stop: CancellationToken) {
         loop {
             tokio::select! {
-                () = self.death(&mut child) => tracing::warn!("containerd has died; starting it again"),
-                () = stop.cancelled() => return self.end(child).await,
+                () = self.wait_for_exit(&mut child) => tracing::warn!("containerd exited; restarting it"),
+                () = stop.cancelled() => return self.terminate(child).await,
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RESTART_DELAY).await;
             let Some(spawned) = stop.run_until_cancelled(self.spawn()).await else { return };
             child = match spawned {
                 Ok(child) => Some(child),
                 Err(error) => {
-                    tracing::error!(%error, "containerd cannot be started");
+                    tracing::error!(%error, "failed to start containerd");
                     None
                 }
             };
         }
     }
 
-    /// Waits until it is dead.
-    async fn death(&self, child: &mut Option<Child>) {
+    /// Waits until containerd has exited.
+    async fn wait_for_exit(&self, child: &mut Option<Child>) {
         if let Some(child) = child {
             if let Err(error) = child.wait().await {
                 tracing::warn!(%error, "cannot wait for containerd");
             }
             return;
         }
-        while self.answers().await {
-            tokio::time::sleep(LOOK).await;
+        while self.is_listening().await {
+            tokio::time::sleep(LIVENESS_POLL_INTERVAL).await;
         }
     }
 
-    async fn end(&self, child: Option<Child>) {
-        let own = child.as_ref().and_then(Child::id).and_then(|pid| i32::try_from(pid).ok());
-        let Some(pid) = own.or_else(|| self.recorded_pid()).map(Pid::from_raw) else { return };
+    async fn terminate(&self, child: Option<Child>) {
+        let child_pid = child.as_ref().and_then(Child::id).and_then(|pid| i32::try_from(pid).ok());
+        let Some(pid) = child_pid.or_else(|| self.recorded_pid()).map(Pid::from_raw) else { return };
         if kill(pid, Signal::SIGTERM).is_err() {
             return;
         }
-        if tokio::time::timeout(STOP, self.gone(child, pid)).await.is_err()
+        if tokio::time::timeout(STOP_TIMEOUT, self.wait_for_termination(child, pid)).await.is_err()
             && let Err(error) = kill(pid, Signal::SIGKILL)
         {
-            tracing::warn!(%error, "containerd cannot be killed");
+            tracing::warn!(%error, "failed to kill containerd");
         }
     }
 
-    async fn gone(&self, child: Option<Child>, pid: Pid) {
+    async fn wait_for_termination(&self, child: Option<Child>, pid: Pid) {
         if let Some(mut child) = child {
             if let Err(error) = child.wait().await {
                 tracing::warn!(%error, "cannot wait for containerd");
@@ -266,11 +260,11 @@ impl Daemon {
             return;
         }
         while kill(pid, None).is_ok() {
-            tokio::time::sleep(START_STEP).await;
+            tokio::time::sleep(START_POLL_INTERVAL).await;
         }
     }
 
-    /// The number of the process that an earlier agent started, if it still is that process.
+    /// Returns the PID recorded by an earlier agent, if it still belongs to this containerd.
     fn recorded_pid(&self) -> Option<i32> {
         let pid: i32 = std::fs::read_to_string(self.pid_file()).ok()?.trim().parse().ok()?;
         let command = std::fs::read(format!("/proc/{pid}/cmdline")).ok()?;
@@ -284,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_else_looks_at_the_images() {
+    fn root_directory_is_private() {
         let directory = tempfile::tempdir().unwrap();
         let daemon = Daemon { directory: directory.path().join("containerd"), binary: PathBuf::new() };
         std::fs::create_dir_all(daemon.root()).unwrap();
@@ -294,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn kubernetes_interface_is_off_in_every_version() {
+    fn cri_plugins_are_disabled_for_all_versions() {
         let text = Daemon { directory: PathBuf::from("/d"), binary: PathBuf::new() }.config_text();
         let disabled = text.lines().find(|line| line.starts_with("disabled_plugins")).unwrap();
         for plugin in ["grpc.v1.cri", "cri.v1.images", "cri.v1.runtime", "podsandbox.controller.v1.podsandbox"] {

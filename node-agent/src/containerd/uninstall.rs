@@ -1,4 +1,5 @@
-//! What containerd and the kernel keep of our containers outside of our directories, for whoever uninstalls Xebec.
+//! Uninstallation: removes the state that containerd and the kernel hold for Xebec's containers outside its
+//! directories.
 
 use std::io;
 use std::os::unix::fs::FileTypeExt;
@@ -6,57 +7,58 @@ use std::path::{Path, PathBuf};
 
 use containerd_client::services::v1::{DeleteNamespaceRequest, DeleteRequest, ListRequest};
 
-use super::apparmor::{DEFAULT, Profiles};
-use super::client::{CALL, Containerd, NAMESPACE, call, gone_is_done, ours};
+use super::apparmor::{DEFAULT_PROFILE, Profiles};
+use super::client::{CALL_TIMEOUT, Containerd, NAMESPACE, call, ignore_not_found, namespaced};
 use super::runtime::RuntimeError;
+pub use crate::compat::deprecated_containerd_uninstall_aliases::*;
 
-/// Where containerd keeps a directory for each container that has a shim, below its own.
+/// The directory, relative to containerd's, that holds one bundle per container with a shim.
 const BUNDLES: &str = "state/io.containerd.runtime.v2.task/xebec";
-/// The files there that name the shim's socket; which of them there is depends on containerd's version.
-const NAMING: [&str; 2] = ["address", "bootstrap.json"];
+/// The bundle files that contain the shim's socket address. Which one exists depends on the containerd version.
+const ADDRESS_FILES: [&str; 2] = ["address", "bootstrap.json"];
 
-/// Where containerds look for programs and put their shims' sockets, whatever they are told of their own directories.
-const SHARED: [&str; 5] =
+/// The directories that every containerd uses for binaries and shim sockets, regardless of its configuration.
+const SHARED_DIRS: [&str; 5] =
     ["/run/containerd/s", "/run/containerd", "/opt/containerd/bin", "/opt/containerd/lib", "/opt/containerd"];
 
 impl Containerd {
-    /// Deletes all that is ours in a containerd that somebody else runs, and our namespace with it.
-    pub async fn leave(&self) -> Result<(), RuntimeError> {
+    /// Deletes Xebec's namespace and all its objects from an external containerd.
+    pub async fn delete_namespace(&self) -> Result<(), RuntimeError> {
         for container in self.list_containers().await? {
             self.delete_container(&container.id).await?;
         }
         for image in self.list_images().await? {
-            gone_is_done(self.delete_image(&image.name).await)?;
+            ignore_not_found(self.delete_image(&image.name).await)?;
         }
-        // With the last lease goes what was fetched and is of no image.
-        let request = ours(ListRequest { filters: Vec::new() });
-        for lease in call("list", "leases", CALL, self.leases().list(request)).await?.leases {
-            let request = ours(DeleteRequest { id: lease.id.clone(), sync: true });
-            gone_is_done(call("delete lease", &lease.id, CALL, self.leases().delete(request)).await)?;
+        // Deleting the last lease also frees fetched content that belongs to no image.
+        let request = namespaced(ListRequest { filters: Vec::new() });
+        for lease in call("list", "leases", CALL_TIMEOUT, self.leases().list(request)).await?.leases {
+            let request = namespaced(DeleteRequest { id: lease.id.clone(), sync: true });
+            ignore_not_found(call("delete lease", &lease.id, CALL_TIMEOUT, self.leases().delete(request)).await)?;
         }
-        let request = ours(DeleteNamespaceRequest { name: NAMESPACE.to_owned() });
-        gone_is_done(call("delete namespace", NAMESPACE, CALL, self.namespaces().delete(request)).await)
+        let request = namespaced(DeleteNamespaceRequest { name: NAMESPACE.to_owned() });
+        ignore_not_found(call("delete namespace", NAMESPACE, CALL_TIMEOUT, self.namespaces().delete(request)).await)
     }
 }
 
-/// Removes what every containerd makes outside of its own directory, if nothing is in it. One that runs makes it again when it needs it.
-pub fn remove_shared() {
-    for directory in SHARED {
+/// Removes containerd's shared directories if they are empty. A running containerd recreates them when needed.
+pub fn remove_shared_dirs() {
+    for directory in SHARED_DIRS {
         if std::fs::remove_dir(directory).is_ok() {
             tracing::debug!(directory, "removed");
         }
     }
 }
 
-/// Removes the AppArmor profile that containers ran under. What keeps it there keeps nothing else.
+/// Removes the default AppArmor profile. A failure is logged and does not stop the uninstallation.
 pub fn remove_profile() {
     if let Err(error) = Profiles::default().remove_default(Path::new("/proc")) {
-        tracing::warn!(profile = DEFAULT, %error, "an AppArmor profile stays in the kernel until the machine restarts");
+        tracing::warn!(profile = DEFAULT_PROFILE, %error, "failed to unload the AppArmor profile; it remains until the next reboot");
     }
 }
 
-/// Removes the sockets of shims that were killed. They lie in a directory that all containerds of a machine share; `directory` is that of
-/// our own containerd.
+/// Removes the sockets of killed shims from the directory that all containerd instances on the machine share.
+/// `directory` is that of the agent's own containerd.
 pub fn remove_sockets(directory: &Path) -> io::Result<()> {
     let bundles = match std::fs::read_dir(directory.join(BUNDLES)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -64,15 +66,15 @@ pub fn remove_sockets(directory: &Path) -> io::Result<()> {
     };
     for bundle in bundles {
         let bundle = bundle?.path();
-        let named = NAMING.iter().filter_map(|file| socket(&std::fs::read_to_string(bundle.join(file)).ok()?));
-        for path in named.filter(|path| is_socket(path)) {
+        let sockets = ADDRESS_FILES.iter().filter_map(|file| socket(&std::fs::read_to_string(bundle.join(file)).ok()?));
+        for path in sockets.filter(|path| is_socket(path)) {
             std::fs::remove_file(path)?;
         }
     }
     Ok(())
 }
 
-/// The path in an address such as `unix:///run/containerd/s/1f2e`, be it alone or in a JSON document.
+/// Extracts the path from an address such as `unix:///run/containerd/s/1f2e`, either alone or inside a JSON document.
 fn socket(text: &str) -> Option<PathBuf> {
     let (_, rest) = text.split_once("unix://")?;
     rest.split(['"', '\n']).next().filter(|path| path.starts_with('/')).map(PathBuf::from)
@@ -89,17 +91,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sockets_that_bundles_name_are_removed_and_nothing_else() {
+    fn only_sockets_named_by_bundles_are_removed() {
         let machine = tempfile::tempdir().unwrap();
         let shared = machine.path().join("s");
-        let own = machine.path().join("containerd");
+        let containerd_dir = machine.path().join("containerd");
         std::fs::create_dir(&shared).unwrap();
-        for name in ["old", "younger", "somebody-elses"] {
+        for name in ["old", "younger", "third-party"] {
             drop(UnixListener::bind(shared.join(name)).unwrap());
         }
         std::fs::write(shared.join("file"), "").unwrap();
         let bundle = |id: &str, file: &str, text: String| {
-            let directory = own.join(BUNDLES).join(id);
+            let directory = containerd_dir.join(BUNDLES).join(id);
             std::fs::create_dir_all(&directory).unwrap();
             std::fs::write(directory.join(file), text).unwrap();
         };
@@ -112,11 +114,11 @@ mod tests {
         );
         bundle("c", "address", address("file"));
         bundle("d", "config.json", String::new());
-        remove_sockets(&own).unwrap();
+        remove_sockets(&containerd_dir).unwrap();
         remove_sockets(&machine.path().join("nowhere")).unwrap();
-        let left = std::fs::read_dir(&shared).unwrap().map(|entry| entry.unwrap().file_name());
-        let mut left: Vec<_> = left.collect();
-        left.sort();
-        assert_eq!(left, ["file", "somebody-elses"]);
+        let remaining = std::fs::read_dir(&shared).unwrap().map(|entry| entry.unwrap().file_name());
+        let mut remaining: Vec<_> = remaining.collect();
+        remaining.sort();
+        assert_eq!(remaining, ["file", "third-party"]);
     }
 }

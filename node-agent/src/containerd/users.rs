@@ -1,68 +1,71 @@
-//! As whom a container runs: numbers, or names looked up in the image's own /etc/passwd and /etc/group.
+//! Resolves a container's user and groups from numeric IDs, or from names in the image's /etc/passwd and /etc/group.
 
 use std::path::{Path, PathBuf};
 
-pub(super) use xebec_node_plan::security::User;
-use xebec_node_plan::user_range::COUNT;
+use xebec_node_host::files::read_prefix;
+pub(super) use xebec_node_plan::container::security::User;
+use xebec_node_plan::sandbox::user_range::IDS_PER_POD;
 
 use super::image_files::ImageFiles;
-use super::runtime::{RuntimeError, UserWish};
-use crate::files::beginning;
+use super::runtime::{RequestedUser, RuntimeError};
 
-/// No more of an image's files is read: they are anybody's.
-const LONGEST: u64 = 1 << 20;
+/// Maximum bytes read from these files, because image content is untrusted.
+const MAX_FILE_SIZE: u64 = 1 << 20;
 
-/// Resolves a wish against a root file system that consists of `layers`, topmost first.
-pub(super) fn resolve(wish: &UserWish, layers: &[PathBuf]) -> Result<User, RuntimeError> {
-    let (user, group) = match wish.of_image.split_once(':') {
+/// Resolves the requested user against a root file system made of `layers`, topmost first.
+pub(super) fn resolve(requested: &RequestedUser, layers: &[PathBuf]) -> Result<User, RuntimeError> {
+    let (user, group) = match requested.of_image.split_once(':') {
         Some((user, group)) => (user, Some(group)),
-        None => (wish.of_image.as_str(), None),
+        None => (requested.of_image.as_str(), None),
     };
-    let named = match (wish.uid, user) {
+    let ids = match (requested.uid, user) {
         (Some(uid), _) => (uid, None),
         (None, "") => (0, None),
         (None, user) => lookup_user(user, layers)?,
     };
-    let of_image = if wish.uid.is_some() { None } else { group.filter(|group| !group.is_empty()) };
-    let gid = match (wish.gid, of_image) {
+    let image_group = if requested.uid.is_some() { None } else { group.filter(|group| !group.is_empty()) };
+    let gid = match (requested.gid, image_group) {
         (Some(gid), _) => gid,
         (None, Some(group)) => lookup_group(group, layers)?,
-        (None, None) => named.1.or_else(|| primary_group(named.0, layers)).unwrap_or(0),
+        (None, None) => ids.1.or_else(|| primary_group(ids.0, layers)).unwrap_or(0),
     };
-    if wish.non_root && named.0 == 0 {
+    if requested.non_root && ids.0 == 0 {
         let message = "container has runAsNonRoot and image will run as root".to_owned();
         return Err(RuntimeError::Invalid(message));
     }
-    let more = if wish.only_additional { Vec::new() } else { groups_of(named.0, user, layers) };
-    // A process that takes another group keeps the first among these, and with it what files forbid to that group.
+    let image_groups = if requested.only_additional { Vec::new() } else { groups_of(ids.0, user, layers) };
+    // Include the primary GID in the supplemental groups, so that a process cannot bypass permissions denied to that
+    // group by changing its GID.
     let mut additional = vec![gid];
-    for group in more.iter().chain(&wish.additional) {
+    for group in image_groups.iter().chain(&requested.additional) {
         if !additional.contains(group) {
             additional.push(*group);
         }
     }
-    Ok(User { uid: named.0, gid, additional })
+    Ok(User { uid: ids.0, gid, additional })
 }
 
-/// Refuses who is nobody in a pod with users of its own.
-pub(super) fn check_own(user: &User) -> Result<(), RuntimeError> {
-    let mut named = [user.uid, user.gid].into_iter().chain(user.additional.iter().copied());
-    match named.find(|id| *id >= COUNT) {
+/// Rejects IDs that are not mapped in a pod's user namespace.
+pub(super) fn check_userns_range(user: &User) -> Result<(), RuntimeError> {
+    let mut ids = [user.uid, user.gid].into_iter().chain(user.additional.iter().copied());
+    match ids.find(|id| *id >= IDS_PER_POD) {
         Some(id) => Err(RuntimeError::Invalid(format!(
-            "with hostUsers: false, users and groups are from 0 to {}, and the container asks for {id}",
-            COUNT - 1
+            "with hostUsers: false, user and group IDs must be between 0 and {}, but the container requests \
+             {id}",
+            IDS_PER_POD - 1
         ))),
         None => Ok(()),
     }
 }
 
-/// The groups that /etc/group names the user in: `user` is the image's word for it, if that is whom the container runs as.
+/// Returns the groups that list the user in /etc/group. If several passwd entries have this UID, the one named `user`
+/// is preferred.
 fn groups_of(uid: u32, user: &str, layers: &[PathBuf]) -> Vec<u32> {
     let passwd = read(layers, "passwd");
     let number = uid.to_string();
     let mut entries = passwd.lines().map(fields).filter(|entry| entry.get(2) == Some(&number.as_str()));
-    let all: Vec<&str> = entries.by_ref().filter_map(|entry| entry.first().copied()).collect();
-    let Some(name) = all.iter().find(|name| **name == user).or(all.first()) else { return Vec::new() };
+    let names: Vec<&str> = entries.by_ref().filter_map(|entry| entry.first().copied()).collect();
+    let Some(name) = names.iter().find(|name| **name == user).or(names.first()) else { return Vec::new() };
     let file = read(layers, "group");
     let has = |entry: &Vec<&str>| entry.get(3).is_some_and(|members| members.split(',').any(|member| member == *name));
     file.lines().map(fields).filter(has).filter_map(|entry| entry.get(2)?.parse().ok()).collect()
@@ -99,12 +102,13 @@ fn fields(line: &str) -> Vec<&str> {
     line.split(':').collect()
 }
 
-/// A file in the image's /etc, or what a link there leads to within the image. Anything but a regular file counts as empty.
+/// Reads a file from the image's /etc, following symlinks within the image. Anything but a regular file counts as
+/// empty.
 fn read(layers: &[PathBuf], name: &str) -> String {
     let image = ImageFiles(layers);
     let file = image.resolve(&Path::new("/etc").join(name)).and_then(|path| image.entry(&path));
     let file = file.filter(|entry| entry.metadata.is_file());
-    file.and_then(|entry| beginning(&entry.path, LONGEST).ok()).unwrap_or_default()
+    file.and_then(|entry| read_prefix(&entry.path, MAX_FILE_SIZE).ok()).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -113,28 +117,28 @@ mod tests {
 
     use super::*;
 
-    fn check(of_image: &str, uid: Option<u32>, expect: Result<(u32, u32), &str>) {
+    fn check(image_user: &str, uid: Option<u32>, expect: Result<(u32, u32), &str>) {
         let layer = tempfile::tempdir().unwrap();
         std::fs::create_dir(layer.path().join("etc")).unwrap();
         std::fs::write(layer.path().join("etc/passwd"), b"root:x:0:0:Ma\xeetre:/:/bin/sh\nweb:x:101:102::/:\n")
             .unwrap();
         std::fs::write(layer.path().join("etc/group"), "web:x:102:\nstaff:x:50:web\n").unwrap();
-        let wish = UserWish { of_image: of_image.into(), uid, non_root: true, ..UserWish::default() };
-        let found = resolve(&wish, &[layer.path().to_owned()]);
+        let requested = RequestedUser { of_image: image_user.into(), uid, non_root: true, ..RequestedUser::default() };
+        let found = resolve(&requested, &[layer.path().to_owned()]);
         let found = found.map(|user| (user.uid, user.gid)).map_err(|error| error.to_string());
-        assert_eq!(found, expect.map_err(str::to_owned), "{of_image}");
+        assert_eq!(found, expect.map_err(str::to_owned), "{image_user}");
     }
 
     #[test]
-    fn a_layer_does_not_lead_to_the_files_of_the_node() {
+    fn layer_symlink_cannot_reach_node_files() {
         let layer = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink("/etc", layer.path().join("etc")).unwrap();
-        let wish = UserWish { of_image: "daemon".into(), ..UserWish::default() };
-        assert!(resolve(&wish, &[layer.path().to_owned()]).is_err());
+        let requested = RequestedUser { of_image: "daemon".into(), ..RequestedUser::default() };
+        assert!(resolve(&requested, &[layer.path().to_owned()]).is_err());
     }
 
     #[test]
-    fn a_deleted_file_is_not_found_below() {
+    fn deleted_file_is_not_read_from_lower_layer() {
         let (upper, lower) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         for layer in [&upper, &lower] {
             std::fs::create_dir(layer.path().join("etc")).unwrap();
@@ -142,10 +146,10 @@ mod tests {
         std::fs::write(lower.path().join("etc/passwd"), "web:x:101:102::/:\n").unwrap();
         let layers = [upper.path().to_owned(), lower.path().to_owned()];
         assert_eq!(read(&layers, "passwd"), "web:x:101:102::/:\n");
-        // In an overlay the mark is a device; whatever is no file hides what is below.
+        // A real whiteout is a device, but any entry that is not a regular file hides the lower layers.
         std::os::unix::fs::symlink("gone", upper.path().join("etc/passwd")).unwrap();
         assert_eq!(read(&layers, "passwd"), "");
-        // The whole directory was deleted and made anew.
+        // The whole directory was deleted and recreated.
         std::fs::remove_file(upper.path().join("etc/passwd")).unwrap();
         match xattr::set(upper.path().join("etc"), "trusted.overlay.opaque", b"y") {
             Ok(()) => assert_eq!(read(&layers, "passwd"), ""),
@@ -154,30 +158,30 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_the_image_are_the_users_unless_only_the_named_are_wanted() {
+    fn image_groups_are_merged_unless_policy_is_strict() {
         let layer = tempfile::tempdir().unwrap();
         std::fs::create_dir(layer.path().join("etc")).unwrap();
         std::fs::write(layer.path().join("etc/passwd"), "web:x:101:102::/:\n").unwrap();
         std::fs::write(layer.path().join("etc/group"), "web:x:102:web\nmedia:x:50:tv,web\nother:x:51:tv\n").unwrap();
-        let check = |wish: UserWish, expect: &[u32]| {
-            assert_eq!(resolve(&wish, &[layer.path().to_owned()]).unwrap().additional, expect, "{wish:?}");
+        let check = |requested: RequestedUser, expect: &[u32]| {
+            assert_eq!(resolve(&requested, &[layer.path().to_owned()]).unwrap().additional, expect, "{requested:?}");
         };
-        let named = UserWish { of_image: "web".into(), additional: vec![7], ..UserWish::default() };
+        let named = RequestedUser { of_image: "web".into(), additional: vec![7], ..RequestedUser::default() };
         check(named.clone(), &[102, 50, 7]);
-        check(UserWish { uid: Some(101), gid: Some(102), ..UserWish::default() }, &[102, 50]);
-        check(UserWish { only_additional: true, ..named }, &[102, 7]);
+        check(RequestedUser { uid: Some(101), gid: Some(102), ..RequestedUser::default() }, &[102, 50]);
+        check(RequestedUser { only_additional: true, ..named }, &[102, 7]);
     }
 
     #[test]
-    fn a_pod_has_no_more_users_of_its_own_than_images_name() {
-        let check = |user: User| check_own(&user).map_err(|error| error.to_string());
+    fn ids_outside_user_namespace_are_rejected() {
+        let check = |user: User| check_userns_range(&user).map_err(|error| error.to_string());
         assert_eq!(check(User { uid: 65_534, gid: 0, additional: vec![65_535] }), Ok(()));
-        let refused = check(User { additional: vec![7, 65_536], ..User::default() }).unwrap_err();
-        assert!(refused.contains("hostUsers") && refused.contains("65536"), "{refused}");
+        let error = check(User { additional: vec![7, 65_536], ..User::default() }).unwrap_err();
+        assert!(error.contains("hostUsers") && error.contains("65536"), "{error}");
     }
 
     #[test]
-    fn names_and_numbers_are_found() {
+    fn user_names_and_ids_are_resolved() {
         check("web", None, Ok((101, 102)));
         check("web:staff", None, Ok((101, 50)));
         check("101", None, Ok((101, 102)));
@@ -196,7 +200,10 @@ mod tests {
             std::os::unix::fs::symlink(format!("/store/{name}"), layer.path().join("etc").join(name)).unwrap();
         }
         for user in ["app", "1234"] {
-            let found = resolve(&UserWish { of_image: user.into(), ..UserWish::default() }, &[layer.path().to_owned()]);
+            let found = resolve(
+                &RequestedUser { of_image: user.into(), ..RequestedUser::default() },
+                &[layer.path().to_owned()],
+            );
             assert_eq!(found.unwrap(), User { uid: 1234, gid: 4321, additional: vec![4321, 50] });
         }
     }

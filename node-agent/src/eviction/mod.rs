@@ -1,179 +1,186 @@
-//! Looks whether the node, or a pod, uses more than there is for it, and makes pods go, one after the other.
+//! The eviction manager: evicts pods one at a time when the node is under pressure, or when a pod exceeds its storage
+//! limits.
 //!
-//! The rules are in `plan/src/eviction`. Memory and processes are looked at each second. For the disk, and for what pods write, files have
-//! to be counted, which may take long: that is done every ten seconds, beside the rest.
+//! The rules are in `xebec_node_plan::resources::eviction`. Memory and PIDs are checked every second. Disk usage, of
+//! the node and of pods, requires walking directories, which can be slow: it is checked every ten seconds, concurrently
+//! with the rest.
 
+pub(crate) mod image_gc;
 mod measure;
 
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use image_gc::ImageGc;
+pub(crate) use measure::SignalMeter;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use xebec_node_plan::eviction::pressure::Pressures;
-use xebec_node_plan::eviction::rank::{Candidate, first};
-use xebec_node_plan::eviction::shortages::{Shortage, Shortages};
-use xebec_node_plan::eviction::storage::{excess, is_limited};
-use xebec_node_plan::eviction::thresholds::Signal;
+use xebec_node_host::clock::now;
 use xebec_node_plan::pod::observed::Preparation;
+use xebec_node_plan::resources::eviction::policy::EvictionPolicy;
+use xebec_node_plan::resources::eviction::pressure::PressureConditions;
+use xebec_node_plan::resources::eviction::rank::{EvictionCandidate, select_victim};
+use xebec_node_plan::resources::eviction::shortages::{Shortage, Shortages};
+use xebec_node_plan::resources::eviction::storage::{excess, is_limited};
+use xebec_node_plan::resources::eviction::thresholds::Signal;
 use xebec_proto::ticks::every;
 
-use crate::node::{Node, now};
 use crate::pods::{PodView, Pods};
-use crate::reclaim::Reclaimer;
 
-pub(crate) use measure::{ContainerDisk, PodDisk, disk_use};
+const PRESSURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Minimum time between two node-pressure evictions, so that pods are not all evicted at once when the cause is not a
+/// pod. Less than [`DISK_CHECK_INTERVAL`], so that every disk check can evict.
+const MIN_EVICTION_INTERVAL: Duration = Duration::from_secs(8);
+/// How long to wait for an evicted pod to release its resources before evicting the next one anyway.
+const POD_CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-const LOOK: Duration = Duration::from_secs(1);
-const COUNT: Duration = Duration::from_secs(10);
-/// Between two pods that go because the node runs short: if it is no pod that takes everything, they are not all gone in a moment. Less than
-/// [`COUNT`], so that none of its turns is missed.
-const PACE: Duration = Duration::from_secs(8);
-/// How long a pod may take to give back what it had until the next one goes all the same.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Signals that are handled by the check that runs every second.
+const MEMORY_AND_PID_SIGNALS: [Signal; 3] = [Signal::Memory, Signal::PodMemory, Signal::Processes];
+/// Signals for which a pod's usage is known only after walking its directories.
+const DISK_SIGNALS: [Signal; 2] = [Signal::Disk, Signal::Inodes];
 
-/// What a look tells.
-const AT_ONCE: [Signal; 3] = [Signal::Memory, Signal::PodMemory, Signal::Processes];
-/// Whose part in it is known only when files were counted.
-const BY_FILES: [Signal; 2] = [Signal::Disk, Signal::Inodes];
-
-/// Makes pods go when the node runs short.
+/// Evicts pods when the node is under resource pressure.
 pub(crate) struct Evictor {
-    node: Arc<Node>,
+    policy: EvictionPolicy,
+    meter: SignalMeter,
     pods: Pods,
-    images: Reclaimer,
-    pressures: watch::Sender<Pressures>,
-    /// When a pod was last made to go. An agent that was here before may have made one go just now.
-    evicted: Mutex<Instant>,
+    images: ImageGc,
+    pressures: watch::Sender<PressureConditions>,
+    /// Time of the last eviction. Initially the start time, because the previous agent may have just evicted a pod.
+    last_eviction: Mutex<Instant>,
     shortages: Mutex<Shortages>,
 }
 
 impl Evictor {
-    /// One that has not looked yet.
-    pub(crate) fn new(node: Arc<Node>, pods: Pods, images: Reclaimer) -> Evictor {
-        let (pressures, evicted) = (watch::Sender::default(), Mutex::new(Instant::now()));
-        Evictor { node, pods, images, pressures, evicted, shortages: Mutex::default() }
+    pub(crate) fn new(policy: EvictionPolicy, meter: SignalMeter, pods: Pods, images: ImageGc) -> Evictor {
+        let (pressures, last_eviction) = (watch::Sender::default(), Mutex::new(Instant::now()));
+        Evictor { policy, meter, pods, images, pressures, last_eviction, shortages: Mutex::default() }
     }
 
-    /// What the node is short of.
-    pub(crate) fn pressures(&self) -> watch::Receiver<Pressures> {
+    /// Subscribes to the node's pressure conditions.
+    pub(crate) fn pressures(&self) -> watch::Receiver<PressureConditions> {
         self.pressures.subscribe()
     }
 
-    /// Looks until the agent stops.
+    /// Runs the checks until the agent stops.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        let work = async { tokio::join!(self.look_on(), self.count_on()) };
+        let work = async { tokio::join!(self.pressure_check_loop(), self.disk_check_loop()) };
         stop.run_until_cancelled(work).await;
     }
 
-    async fn look_on(&self) {
-        let mut tick = every(LOOK);
+    async fn pressure_check_loop(&self) {
+        let mut tick = every(PRESSURE_CHECK_INTERVAL);
         loop {
             tick.tick().await;
-            self.look().await;
+            self.check_pressure().await;
         }
     }
 
-    async fn count_on(&self) {
-        let mut tick = every(COUNT);
+    async fn disk_check_loop(&self) {
+        let mut tick = every(DISK_CHECK_INTERVAL);
         loop {
             tick.tick().await;
-            self.count().await;
+            self.check_disk().await;
         }
     }
 
-    async fn look(&self) {
-        let short = self.short();
-        let signals: Vec<Signal> = short.iter().map(|shortage| shortage.signal).collect();
-        let transition = self.node.config.eviction.transition;
-        self.pressures.send_modify(|pressures| pressures.notice(&signals, transition, now()));
-        self.relieve(&AT_ONCE, &short).await;
+    async fn check_pressure(&self) {
+        let shortages = self.current_shortages();
+        let signals: Vec<Signal> = shortages.iter().map(|shortage| shortage.signal).collect();
+        let transition = self.policy.transition;
+        self.pressures.send_modify(|pressures| pressures.observe(&signals, transition, now()));
+        self.relieve_pressure(&MEMORY_AND_PID_SIGNALS, &shortages).await;
     }
 
-    /// Looks at what pods write, and at the disk. Images that no pod wants go from it before a pod does.
-    pub(crate) async fn count(&self) {
-        self.check_limits().await;
-        let mut short = self.short();
-        short.retain(|shortage| shortage.is_due && BY_FILES.contains(&shortage.signal));
-        if !short.is_empty() {
-            let disk = short.iter().filter(|shortage| shortage.signal == Signal::Disk);
-            self.images.leave(disk.map(|shortage| shortage.wanted).max().unwrap_or(0)).await;
-            self.relieve(&BY_FILES, &self.short()).await;
+    /// Checks pods' storage limits and the node's disk. Unused images are removed before any pod is evicted.
+    pub(crate) async fn check_disk(&self) {
+        self.enforce_storage_limits().await;
+        let mut shortages = self.current_shortages();
+        shortages.retain(|shortage| shortage.is_due && DISK_SIGNALS.contains(&shortage.signal));
+        if !shortages.is_empty() {
+            let disk = shortages.iter().filter(|shortage| shortage.signal == Signal::Disk);
+            self.images.ensure_free_space(disk.map(|shortage| shortage.wanted).max().unwrap_or(0)).await;
+            self.relieve_pressure(&DISK_SIGNALS, &self.current_shortages()).await;
         }
     }
 
-    fn short(&self) -> Vec<Shortage> {
-        let mut shortages = self.shortages.lock().expect("no holder of the shortages can panic");
-        shortages.look(&self.node.config.eviction, &measure::rooms(&self.node), now())
+    fn current_shortages(&self) -> Vec<Shortage> {
+        let mut shortages = self.shortages.lock().expect("the shortages lock is not poisoned");
+        shortages.observe(&self.policy, &self.meter.available_resources(), now())
     }
 
-    /// Whether the next pod may go. What one on its way out leaves free is not seen yet, and it may have a `grace` to end.
-    fn is_next_due(&self, grace: Duration) -> bool {
-        let leaves = |view: &PodView| {
+    /// Whether the next pod may be evicted. The resources of a pod that is still terminating are not free yet, and it
+    /// may have a `grace` period.
+    fn may_evict_next_pod(&self, grace: Duration) -> bool {
+        let is_terminating = |view: &PodView| {
             let observed = view.observed.borrow();
-            let is_there = [&observed.sandbox, &observed.volumes].into_iter().any(|part| *part != Preparation::Absent);
-            observed.eviction.is_some() && (is_there || observed.any_running())
+            let has_resources =
+                [&observed.sandbox, &observed.volumes].into_iter().any(|part| *part != Preparation::Absent);
+            observed.eviction.is_some() && (has_resources || observed.any_running())
         };
-        let last = *self.evicted.lock().expect("no holder of the time can panic");
-        last.elapsed() >= if self.pods.views().iter().any(leaves) { PATIENCE + grace } else { PACE }
+        let last = *self.last_eviction.lock().expect("the eviction time lock is not poisoned");
+        last.elapsed()
+            >= if self.pods.views().iter().any(is_terminating) {
+                POD_CLEANUP_TIMEOUT + grace
+            } else {
+                MIN_EVICTION_INTERVAL
+            }
     }
 
-    fn evict(&self, uid: &str, why: &str, grace: Duration) {
-        *self.evicted.lock().expect("no holder of the time can panic") = Instant::now();
-        self.pods.evict(uid, why, grace);
+    fn evict(&self, uid: &str, message: &str, grace: Duration) {
+        *self.last_eviction.lock().expect("the eviction time lock is not poisoned") = Instant::now();
+        self.pods.evict(uid, message, grace);
     }
 
-    /// Makes a pod go if the node is short of one of these, and the masters know it.
-    async fn relieve(&self, signals: &[Signal], short: &[Shortage]) {
-        let is_due = |shortage: &&Shortage| {
-            let is_told = self.pressures.borrow().is_told(shortage.signal, now());
-            shortage.is_due && signals.contains(&shortage.signal) && is_told
+    /// Evicts a pod if one of `signals` is past its threshold and the pressure has been reported to the control plane.
+    async fn relieve_pressure(&self, signals: &[Signal], shortages: &[Shortage]) {
+        let requires_eviction = |shortage: &&Shortage| {
+            let is_reported = self.pressures.borrow().has_propagated(shortage.signal, now());
+            shortage.is_due && signals.contains(&shortage.signal) && is_reported
         };
-        if let Some(shortage) = short.iter().find(is_due).filter(|shortage| self.is_next_due(shortage.grace)) {
-            self.evict_first(shortage).await;
+        if let Some(shortage) =
+            shortages.iter().find(requires_eviction).filter(|shortage| self.may_evict_next_pod(shortage.grace))
+        {
+            self.evict_top_ranked_pod(shortage).await;
         }
     }
 
-    async fn evict_first(&self, shortage: &Shortage) {
+    /// Evicts the pod that ranks first for this shortage.
+    async fn evict_top_ranked_pod(&self, shortage: &Shortage) {
         let mut candidates = Vec::new();
-        for view in self.running() {
+        for view in self.eviction_candidates() {
             let desired = view.desired.borrow().clone();
             let uid = desired.pod.metadata.uid.clone().unwrap_or_default();
-            let used = measure::used(&self.node, &view, shortage.signal).await;
-            candidates.extend(Candidate::new(&uid, desired.spec(), shortage.signal, used));
+            let used = self.meter.pod_usage(&view, shortage.signal).await;
+            candidates.extend(EvictionCandidate::new(&uid, desired.spec(), shortage.signal, used));
         }
-        if let Some(pod) = first(candidates, shortage.wanted.saturating_sub(shortage.left)) {
+        if let Some(pod) = select_victim(candidates, shortage.wanted.saturating_sub(shortage.left)) {
             self.evict(&pod.uid, &pod.message(shortage), shortage.grace);
         }
     }
 
-    /// Makes those go that wrote more than they may.
-    async fn check_limits(&self) {
-        for view in self.running() {
+    /// Evicts pods that exceed their ephemeral storage limits.
+    async fn enforce_storage_limits(&self) {
+        for view in self.eviction_candidates() {
             let desired = view.desired.borrow().clone();
             if !is_limited(desired.spec()) {
                 continue;
             }
-            let written = measure::written(&self.node, &view).await;
-            if let Some(why) = excess(desired.spec(), &written) {
-                self.evict(desired.pod.metadata.uid.as_deref().unwrap_or_default(), &why, Duration::ZERO);
+            let written = self.meter.storage_usage(&view).await;
+            if let Some(message) = excess(desired.spec(), &written) {
+                self.evict(desired.pod.metadata.uid.as_deref().unwrap_or_default(), &message, Duration::ZERO);
             }
         }
     }
 
-    /// The pods that may be made to go.
-    fn running(&self) -> Vec<PodView> {
+    /// Returns the running pods that are not being evicted yet.
+    fn eviction_candidates(&self) -> Vec<PodView> {
         let runs = |view: &PodView| {
             let observed = view.observed.borrow();
             observed.eviction.is_none() && observed.any_running()
         };
         self.pods.views().into_iter().filter(runs).collect()
     }
-}
-
-/// Where a pod's volumes lie.
-fn volumes(node: &Node, uid: &str) -> PathBuf {
-    node.layout.pod(uid).join("volumes")
 }

@@ -1,58 +1,56 @@
-//! The import of one archive, by the agent or by a command.
+//! Imports one archive, for the agent or for a CLI command.
 
 use std::path::{Path, PathBuf};
 
 use tokio::task::JoinError;
 
-use super::archive::{ArchiveError, ImageArchive};
 use crate::containerd::{Runtime, RuntimeError};
+use crate::image_format::archive::{ArchiveError, ImageArchive};
 
-/// Directories in which archives are unpacked begin so.
-const SCRATCH: &str = ".unpacked-";
+/// Name prefix of the directories in which archives are decompressed.
+const SCRATCH_PREFIX: &str = ".unpacked-";
 
-/// An archive was not imported.
+/// An error importing an archive.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
-    /// There is no place to unpack it.
-    #[error("cannot make {path}")]
+    /// The scratch directory could not be created.
+    #[error("cannot create {path}")]
     Scratch {
-        /// Where.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: std::io::Error,
     },
-    /// It is no archive, or is damaged.
+    /// The file is not an archive, or is corrupt.
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    /// Reading it has failed by a fault of ours.
+    /// The task that reads the archive failed; this is a bug.
     #[error("the archive cannot be read")]
     Reader(#[source] JoinError),
-    /// The runtime does not take it.
+    /// The runtime failed to import the archive.
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
 }
 
 impl ImportError {
-    /// Whether the same archive may be imported a little later: the runtime was away for a moment.
-    pub(super) fn is_transient(&self) -> bool {
+    /// Whether a retry may succeed, because the runtime was briefly unavailable.
+    pub(crate) fn is_transient(&self) -> bool {
         matches!(self, ImportError::Runtime(error) if error.is_transient())
     }
 }
 
-/// A directory for what is unpacked. It goes when this is dropped.
-pub(super) struct Scratch(PathBuf);
+/// A scratch directory that is removed on drop.
+pub(crate) struct Scratch(PathBuf);
 
 impl Scratch {
-    pub(super) fn within(directory: &Path) -> Result<Scratch, ImportError> {
-        let path = directory.join(format!("{SCRATCH}{}", uuid::Uuid::new_v4().simple()));
+    pub(crate) fn create_in(directory: &Path) -> Result<Scratch, ImportError> {
+        let path = directory.join(format!("{SCRATCH_PREFIX}{}", uuid::Uuid::new_v4().simple()));
         match std::fs::create_dir(&path) {
             Ok(()) => Ok(Scratch(path)),
             Err(source) => Err(ImportError::Scratch { path, source }),
         }
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.0
     }
 }
@@ -63,27 +61,27 @@ impl Drop for Scratch {
     }
 }
 
-/// Removes what imports that were cut short have left.
-pub(super) fn remove_scratch(directory: &Path) {
+/// Removes scratch directories left by interrupted imports.
+pub(crate) fn remove_scratch(directory: &Path) {
     let Ok(entries) = std::fs::read_dir(directory) else { return };
-    let left = entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(SCRATCH));
-    left.for_each(|entry| remove(&entry.path()));
+    let leftovers = entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(SCRATCH_PREFIX));
+    leftovers.for_each(|entry| remove(&entry.path()));
 }
 
 fn remove(path: &Path) {
     if let Err(error) = std::fs::remove_dir_all(path) {
-        tracing::warn!(path = %path.display(), %error, "what is left of an import could not be removed");
+        tracing::warn!(path = %path.display(), %error, "failed to remove the scratch directory of an image import");
     }
 }
 
-/// Imports an archive; gives the names of its images. What has to be unpacked for that lies in `directory` meanwhile.
-pub(super) async fn import(
+/// Imports an archive and returns the names of its images. Temporary files are created in `directory`.
+pub(crate) async fn import(
     runtime: &dyn Runtime,
     archive: &Path,
     directory: &Path,
 ) -> Result<Vec<String>, ImportError> {
-    let scratch = Scratch::within(directory)?;
-    let (archive, place) = (archive.to_owned(), scratch.path().to_owned());
-    let opened = tokio::task::spawn_blocking(move || ImageArchive::open(&archive, &place)).await;
+    let scratch = Scratch::create_in(directory)?;
+    let (archive, scratch_path) = (archive.to_owned(), scratch.path().to_owned());
+    let opened = tokio::task::spawn_blocking(move || ImageArchive::open(&archive, &scratch_path)).await;
     Ok(runtime.import(&opened.map_err(ImportError::Reader)??).await?)
 }

@@ -1,10 +1,10 @@
-//! How much of images has come and gone since the agent started.
+//! Counts the image bytes received and sent since the agent started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use xebec_proto::v1::ImageTraffic;
 
-/// Bytes, counted as they move.
+/// Byte counters, updated during transfers.
 #[derive(Debug, Default)]
 pub struct Traffic {
     from_registries: AtomicU64,
@@ -13,19 +13,19 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Something came, from another node or from a registry.
-    pub(super) fn came(&self, is_from_node: bool, bytes: u64) {
+    /// Records bytes received from another node or from a registry.
+    pub(super) fn record_received(&self, is_from_node: bool, bytes: u64) {
         let counter = if is_from_node { &self.from_nodes } else { &self.from_registries };
         counter.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Something goes to another node.
-    pub(crate) fn went(&self, bytes: u64) {
+    /// Records bytes sent to another node.
+    pub(crate) fn record_sent(&self, bytes: u64) {
         self.to_nodes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// All of it, as masters are told.
-    pub fn told(&self) -> ImageTraffic {
+    /// Returns the counters as they are reported to the masters.
+    pub fn report(&self) -> ImageTraffic {
         let [from_registries, from_nodes, to_nodes] =
             [&self.from_registries, &self.from_nodes, &self.to_nodes].map(|counter| counter.load(Ordering::Relaxed));
         ImageTraffic { from_registries, from_nodes, to_nodes }

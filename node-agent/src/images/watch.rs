@@ -1,8 +1,8 @@
-//! The image directory: archives that appear in it are imported, once.
+//! Watches the image directory and imports each archive that appears in it once.
 //!
-//! An archive is taken when its size and time have not changed between two looks, so that one being copied is left alone; a
-//! rename into the directory is the sure way. What fails is tried again when the file changes. Pods that wait for an image are
-//! told by a counter, also of what a command on the node has imported.
+//! An archive is imported when its size and modification time are unchanged between two polls, so that one that is
+//! still being copied is skipped; renaming a file into the directory is the safest way. A failed import is retried when
+//! the file changes. A counter notifies pods that wait for an image, including of imports by a CLI command on the node.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,57 +17,57 @@ use xebec_proto::ticks::every;
 use super::import::{import, remove_scratch};
 use crate::containerd::Runtime;
 
-/// Between two looks. It is the longest that a new archive goes unnoticed; a look costs one directory listing.
-const PERIOD: Duration = Duration::from_millis(500);
+/// The longest that a new archive goes unnoticed. A poll costs one directory listing.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A file in the directory that commands write when they have imported something.
-pub(super) const LOADED: &str = ".loaded";
+/// A marker file in the directory that CLI commands write after an import.
+pub(crate) const LOADED_MARKER: &str = ".loaded";
 
-type Stamp = (u64, Option<SystemTime>);
+type FileStamp = (u64, Option<SystemTime>);
 
 /// Watches the image directory.
 pub struct ImageDirectory {
     directory: PathBuf,
     runtime: Arc<dyn Runtime>,
     generation: watch::Sender<u64>,
-    seen: BTreeMap<PathBuf, Stamp>,
-    done: BTreeMap<PathBuf, Stamp>,
-    /// When a command has imported something last.
-    loaded: Option<Stamp>,
+    seen: BTreeMap<PathBuf, FileStamp>,
+    processed: BTreeMap<PathBuf, FileStamp>,
+    /// The size and modification time of the marker file at the last poll.
+    loaded: Option<FileStamp>,
 }
 
 impl ImageDirectory {
-    /// A watcher of `directory`.
     pub fn new(directory: PathBuf, runtime: Arc<dyn Runtime>) -> ImageDirectory {
         ImageDirectory {
             directory,
             runtime,
             generation: watch::Sender::new(0),
             seen: BTreeMap::new(),
-            done: BTreeMap::new(),
+            processed: BTreeMap::new(),
             loaded: None,
         }
     }
 
-    /// Counts imports.
+    /// Returns a watch on the number of imports.
     pub fn generation(&self) -> watch::Receiver<u64> {
         self.generation.subscribe()
     }
 
-    /// Imports what is there, and then what appears, until cancelled. At the start nothing is being copied.
+    /// Imports existing archives and then new ones, until cancelled. Archives that exist at startup are assumed to be
+    /// complete.
     pub async fn run(mut self, stop: CancellationToken) {
         remove_scratch(&self.directory);
         self.seen = archives(&self.directory);
-        self.loaded = stamp(&self.directory.join(LOADED));
-        let mut tick = every(PERIOD);
+        self.loaded = stamp(&self.directory.join(LOADED_MARKER));
+        let mut tick = every(POLL_INTERVAL);
         while stop.run_until_cancelled(tick.tick()).await.is_some() {
-            self.note_loaded();
+            self.check_loaded_marker();
             self.import_settled().await;
         }
     }
 
-    fn note_loaded(&mut self) {
-        let loaded = stamp(&self.directory.join(LOADED));
+    fn check_loaded_marker(&mut self) {
+        let loaded = stamp(&self.directory.join(LOADED_MARKER));
         if loaded != self.loaded {
             self.loaded = loaded;
             self.generation.send_modify(|generation| *generation += 1);
@@ -78,9 +78,9 @@ impl ImageDirectory {
         let now = archives(&self.directory);
         let before = std::mem::replace(&mut self.seen, now);
         let settled = self.seen.iter().filter(|(path, stamp)| before.get(*path) == Some(*stamp));
-        let due = settled.filter(|(path, stamp)| self.done.get(*path) != Some(*stamp));
-        let due: Vec<(PathBuf, Stamp)> = due.map(|(path, stamp)| (path.clone(), *stamp)).collect();
-        // Without a runtime even a look into the archives is in vain.
+        let due = settled.filter(|(path, stamp)| self.processed.get(*path) != Some(*stamp));
+        let due: Vec<(PathBuf, FileStamp)> = due.map(|(path, stamp)| (path.clone(), *stamp)).collect();
+        // Without a runtime there is no point in opening the archives.
         if due.is_empty() || self.runtime.version().await.is_err() {
             return;
         }
@@ -88,19 +88,19 @@ impl ImageDirectory {
             match import(self.runtime.as_ref(), &path, &self.directory).await {
                 Ok(names) => tracing::info!(path = %path.display(), ?names, "imported images"),
                 Err(error) if error.is_transient() => {
-                    tracing::info!(path = %path.display(), error = chain(&error), "an import is put off");
+                    tracing::info!(path = %path.display(), error = chain(&error), "image import failed temporarily; retrying");
                     return;
                 }
                 Err(error) => tracing::warn!(path = %path.display(), error = chain(&error), "cannot import images"),
             }
-            self.done.insert(path, stamp);
+            self.processed.insert(path, stamp);
             self.generation.send_modify(|generation| *generation += 1);
         }
-        self.done.retain(|path, _| self.seen.contains_key(path));
+        self.processed.retain(|path, _| self.seen.contains_key(path));
     }
 }
 
-fn archives(directory: &Path) -> BTreeMap<PathBuf, Stamp> {
+fn archives(directory: &Path) -> BTreeMap<PathBuf, FileStamp> {
     let Ok(entries) = std::fs::read_dir(directory) else { return BTreeMap::new() };
     let is_archive = |path: &Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -110,8 +110,8 @@ fn archives(directory: &Path) -> BTreeMap<PathBuf, Stamp> {
     paths.filter_map(|path| Some((path.clone(), stamp(&path)?))).collect()
 }
 
-/// None if it is no file.
-fn stamp(path: &Path) -> Option<Stamp> {
+/// Returns a file's size and modification time, or `None` if it is not a regular file.
+fn stamp(path: &Path) -> Option<FileStamp> {
     let metadata = std::fs::symlink_metadata(path).ok().filter(std::fs::Metadata::is_file)?;
     Some((metadata.len(), metadata.modified().ok()))
 }
@@ -122,18 +122,18 @@ mod tests {
     use crate::containerd::fake::FakeRuntime;
 
     #[test]
-    fn pods_that_wait_hear_of_what_a_command_has_loaded() {
+    fn import_by_a_cli_command_notifies_waiting_pods() {
         let directory = tempfile::tempdir().unwrap();
         let mut images = ImageDirectory::new(directory.path().to_owned(), Arc::new(FakeRuntime::new(&[])));
         let mut generation = images.generation();
         let mut has_changed = |images: &mut ImageDirectory| {
-            images.note_loaded();
+            images.check_loaded_marker();
             let has_changed = generation.has_changed().unwrap();
             generation.mark_unchanged();
             has_changed
         };
         assert!(!has_changed(&mut images));
-        std::fs::write(directory.path().join(LOADED), "now").unwrap();
+        std::fs::write(directory.path().join(LOADED_MARKER), "now").unwrap();
         assert!(has_changed(&mut images));
         assert!(!has_changed(&mut images));
     }

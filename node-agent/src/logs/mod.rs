@@ -1,8 +1,8 @@
-//! Container logs: pumped from FIFOs into files of the container runtime interface's format, rotated, read and followed.
+//! Container logs: copied from FIFOs into files in the CRI log format, rotated, read and followed.
 //!
 //! ```text
 //! container ──FIFO──▶ Pump ──▶ LogFile  <logs>/<namespace>_<pod>_<uid>/<container>/<attempt>.log
-//!                       └─ feed ─▶ Reader (follow)
+//!                       └─ progress ─▶ Reader (follow)
 //! ```
 
 mod file;
@@ -15,6 +15,8 @@ mod var_log;
 pub use file::{LogFile, Rotation};
 pub use pump::Pump;
 pub use reader::{LogOptions, LogReader};
-pub use store::{Chunk, Feed, LogKey, LogStore};
+pub use store::{Chunk, LogKey, LogProgress, LogStore};
 pub use tail::tail;
-pub(crate) use var_log::{VAR_LOG, hide};
+pub(crate) use var_log::{VAR_LOG, remove_var_log_links};
+
+pub use crate::compat::deprecated_logs_aliases::*;

@@ -1,7 +1,8 @@
-//! One task a container: from its FIFOs into its log.
+//! One task per container, which copies its output from its FIFOs into its log.
 //!
-//! Pods take turns, one chunk each, and lines are stamped and written off the async threads. A container that logs faster than its turns
-//! come blocks on its own pipe. A chunk is read only when its turn has come, so a task that is stopped loses nothing but an unfinished line.
+//! Pods take turns, one chunk each, and lines are timestamped and written off the async threads. A container that logs
+//! faster than its turns allow blocks on its own pipe. A chunk is only read once it is the pod's turn, so stopping the
+//! task loses at most an unfinished line.
 
 use std::io;
 use std::path::Path;
@@ -10,66 +11,72 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::Timestamp;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use xebec_node_plan::logline::{Lines, Stream, write};
+use xebec_node_host::shares::FairScheduler;
+use xebec_node_plan::container::logline::{LineSplitter, Stream, write};
 
-use super::file::LogFile;
-use super::store::{LogKey, Source};
+use super::file::{LogFile, Rotation};
+use super::store::{LogKey, LogSource, LogStore};
 use crate::containerd::{Fifo, RuntimeError, make_fifo};
-use crate::node::Node;
-use crate::shares::Turns;
 
-/// Bytes read from a FIFO after its container has ended: more than pipes hold. A process that outlives the container may write for ever.
-const LONGEST_REST: usize = 4 << 20;
+/// Limit on the bytes read from a FIFO after its container has exited; more than a pipe holds. A process that outlives
+/// the container could write forever.
+const MAX_DRAIN_BYTES: usize = 4 << 20;
 
-/// Pumps the output of one container instance. Dropping it ends the task at once: the next agent reads on.
+/// Copies the output of one container instance. Dropping it stops the task at once; the next agent continues reading.
 pub struct Pump {
     ended: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
 impl Pump {
-    /// Makes and opens the FIFOs, and starts to pump.
-    pub fn start(node: &Arc<Node>, key: LogKey, stdout: &Path, stderr: &Path) -> Result<Pump, RuntimeError> {
+    /// Creates and opens the FIFOs, and starts copying.
+    pub fn spawn(
+        logs: &LogStore,
+        rotation: Rotation,
+        key: LogKey,
+        stdout: &Path,
+        stderr: &Path,
+    ) -> Result<Pump, RuntimeError> {
         make_fifo(stdout)?;
         make_fifo(stderr)?;
         let (stdout, stderr) = (Fifo::open(stdout)?, Fifo::open(stderr)?);
-        let path = node.logs.path(&key);
-        let file = LogFile::open(&path, node.config.log_rotation);
+        let path = logs.path(&key);
+        let file = LogFile::open(&path, rotation);
         let file = file.map_err(|source| RuntimeError::Io { operation: "open log", path, source })?;
-        let source = node.logs.open_source(&key);
+        let source = logs.open_source(&key);
         let (ended, end) = oneshot::channel();
-        let (sink, turns) = (Sink::new(file, source.clone()), node.logs.writers.clone());
-        let work = Work { stdout, stderr, sink, turns, pod: key.pod.clone() };
-        let node = node.clone();
+        let (sink, turns) = (LogSink::new(file, source.clone()), logs.writers.clone());
+        let work = PumpTask { stdout, stderr, sink, turns, pod: key.pod.clone() };
+        let logs = logs.clone();
         let task = tokio::spawn(async move {
             work.run(end).await;
-            node.logs.close_source(&key, &source);
+            logs.close_source(&key, &source);
         });
         Ok(Pump { ended, task })
     }
 
-    /// The container has ended: writes what is left.
+    /// Writes the remaining output after the container has exited.
     pub async fn finish(self) {
-        // A task that has ended already does not listen.
+        // The send fails if the task has already finished.
         self.ended.send(()).ok();
         if let Err(error) = self.task.await {
-            tracing::warn!(%error, "a log's task ended badly");
+            tracing::warn!(%error, "log copy task failed");
         }
     }
 }
 
-struct Work {
+struct PumpTask {
     stdout: Fifo,
     stderr: Fifo,
-    sink: Arc<Mutex<Sink>>,
-    turns: Arc<Turns>,
+    sink: Arc<Mutex<LogSink>>,
+    turns: Arc<FairScheduler>,
     pod: String,
 }
 
-impl Work {
+impl PumpTask {
     async fn run(self, end: oneshot::Receiver<()>) {
         if let Err(error) = self.pump(end).await {
-            tracing::warn!(%error, "a container's output cannot be read");
+            tracing::warn!(%error, "failed to read container output");
         }
         let sink = self.sink.clone();
         let finish = move || sink.lock().unwrap_or_else(PoisonError::into_inner).finish();
@@ -92,26 +99,26 @@ impl Work {
             }
         };
         if has_ended {
-            self.copy_rest(Stream::Stdout).await?;
-            self.copy_rest(Stream::Stderr).await?;
+            self.drain(Stream::Stdout).await?;
+            self.drain(Stream::Stderr).await?;
         }
         Ok(())
     }
 
-    async fn copy_rest(&self, stream: Stream) -> io::Result<()> {
+    async fn drain(&self, stream: Stream) -> io::Result<()> {
         let mut copied = 0;
-        while copied < LONGEST_REST && self.fifo(stream).has_rest().await? {
+        while copied < MAX_DRAIN_BYTES && self.fifo(stream).has_remaining().await? {
             copied += self.copy_chunk(stream).await?;
         }
         Ok(())
     }
 
-    /// Returns the number of bytes, which may be zero.
+    /// Copies one chunk and returns its size, which may be zero.
     async fn copy_chunk(&self, stream: Stream) -> io::Result<usize> {
-        let turn = self.turns.wait(&self.pod).await;
+        let write_slot = self.turns.wait(&self.pod).await;
         let Some(bytes) = self.fifo(stream).try_read()? else { return Ok(0) };
         let (sink, count) = (self.sink.clone(), bytes.len());
-        turn.run(move || sink.lock().unwrap_or_else(PoisonError::into_inner).take(stream, &bytes)).await?;
+        write_slot.run(move || sink.lock().unwrap_or_else(PoisonError::into_inner).append(stream, &bytes)).await?;
         Ok(count)
     }
 
@@ -123,52 +130,58 @@ impl Work {
     }
 }
 
-struct Sink {
+struct LogSink {
     file: LogFile,
-    source: Source,
-    stdout: Lines,
-    stderr: Lines,
+    source: LogSource,
+    stdout: LineSplitter,
+    stderr: LineSplitter,
     lost: u64,
 }
 
-impl Sink {
-    fn new(file: LogFile, source: Source) -> Arc<Mutex<Sink>> {
-        Arc::new(Mutex::new(Sink { file, source, stdout: Lines::default(), stderr: Lines::default(), lost: 0 }))
+impl LogSink {
+    fn new(file: LogFile, source: LogSource) -> Arc<Mutex<LogSink>> {
+        Arc::new(Mutex::new(LogSink {
+            file,
+            source,
+            stdout: LineSplitter::default(),
+            stderr: LineSplitter::default(),
+            lost: 0,
+        }))
     }
 
-    fn take(&mut self, stream: Stream, bytes: &[u8]) {
-        self.source.show(stream, bytes);
+    fn append(&mut self, stream: Stream, bytes: &[u8]) {
+        self.source.publish(stream, bytes);
         let (now, mut records) = (Timestamp::now(), Vec::with_capacity(bytes.len() + 64));
-        self.lines(stream).push(bytes, |whole, content| write(&mut records, now, stream, whole, content));
+        self.lines(stream).push(bytes, |is_complete, content| write(&mut records, now, stream, is_complete, content));
         self.write(&records);
     }
 
     fn finish(&mut self) {
         let (now, mut records) = (Timestamp::now(), Vec::new());
         for stream in [Stream::Stdout, Stream::Stderr] {
-            self.lines(stream).finish(|whole, content| write(&mut records, now, stream, whole, content));
+            self.lines(stream).finish(|is_complete, content| write(&mut records, now, stream, is_complete, content));
         }
         self.write(&records);
     }
 
-    fn lines(&mut self, stream: Stream) -> &mut Lines {
+    fn lines(&mut self, stream: Stream) -> &mut LineSplitter {
         match stream {
             Stream::Stdout => &mut self.stdout,
             Stream::Stderr => &mut self.stderr,
         }
     }
 
-    /// A full disk loses log lines rather than blocking the container.
+    /// Writes records. If the disk is full, log lines are dropped rather than blocking the container.
     fn write(&mut self, records: &[u8]) {
         if records.is_empty() {
             return;
         }
         match self.file.write(records) {
-            Ok(()) => self.source.feed.send_modify(|feed| feed.written += records.len() as u64),
+            Ok(()) => self.source.progress.send_modify(|progress| progress.written += records.len() as u64),
             Err(error) => {
                 self.lost += 1;
                 if self.lost.is_power_of_two() {
-                    tracing::warn!(%error, lost = self.lost, "container output is lost: its log cannot be written");
+                    tracing::warn!(%error, lost = self.lost, "failed to write container log; output is being dropped");
                 }
             }
         }
@@ -190,8 +203,8 @@ mod tests {
             let path = directory.join(pod).with_extension(stream);
             make_fifo(&path).and_then(|()| Fifo::open(&path)).unwrap()
         });
-        let sink = Sink::new(LogFile::open(&logs.path(&key), Rotation::default()).unwrap(), logs.open_source(&key));
-        let work = Work { stdout, stderr, sink, turns: logs.writers.clone(), pod: pod.to_owned() };
+        let sink = LogSink::new(LogFile::open(&logs.path(&key), Rotation::default()).unwrap(), logs.open_source(&key));
+        let work = PumpTask { stdout, stderr, sink, turns: logs.writers.clone(), pod: pod.to_owned() };
         let (ended, end) = oneshot::channel();
         (Pump { ended, task: tokio::spawn(work.run(end)) }, key)
     }
@@ -200,9 +213,9 @@ mod tests {
         while !matches!(output.recv().await, Ok((Stream::Stderr, _))) {}
     }
 
-    /// The runtime of this test has one thread, like the agent's on the smallest machine.
+    /// This test's runtime has one thread, like the agent's on the smallest machine.
     #[tokio::test]
-    async fn a_container_that_logs_without_pause_starves_neither_other_pods_nor_its_own_stderr() {
+    async fn flooding_container_starves_neither_other_pods_nor_its_own_stderr() {
         let directory = tempfile::tempdir().unwrap();
         let (logs, path) = (LogStore::new(directory.path().join("logs"), None), directory.path());
         let ((_noisy, noisy_key), (quiet, quiet_key)) = (start(&logs, path, "noisy"), start(&logs, path, "quiet"));

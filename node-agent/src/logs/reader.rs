@@ -1,4 +1,4 @@
-//! Reading a log: the last lines, since a moment, up to a size, and on as it grows.
+//! Reads a container log, with the options of `kubectl logs`: tail, since, byte limit and follow.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -8,26 +8,26 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use tokio::sync::watch;
-use xebec_node_plan::logline::{Stream, parse};
+use xebec_node_plan::container::logline::{Stream, parse};
 
-use super::file::{open, parts};
-use super::store::Feed;
+use super::file::{log_files, open};
+use super::store::LogProgress;
 
-/// Bytes handed out at once.
-const BATCH: usize = 64 * 1024;
+/// Approximate number of bytes returned per read.
+const BATCH_SIZE: usize = 64 * 1024;
 
-/// Which part of a log is wanted.
+/// Selects which part of a log to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Go on as it grows.
+    /// Keep reading as the log grows.
     pub follow: bool,
-    /// Begin each line with its time.
+    /// Prefix each line with its timestamp.
     pub timestamps: bool,
-    /// No more than so many lines of what is there.
+    /// Return at most this many of the existing lines, from the end.
     pub tail: Option<u64>,
-    /// Nothing before this.
+    /// Skip lines older than this.
     pub since: Option<Timestamp>,
-    /// No more than so many bytes.
+    /// Return at most this many bytes.
     pub limit: Option<u64>,
 }
 
@@ -35,67 +35,67 @@ pub struct LogOptions {
 pub struct LogReader {
     path: PathBuf,
     options: LogOptions,
-    waiting: VecDeque<PathBuf>,
+    pending_files: VecDeque<PathBuf>,
     current: Option<BufReader<File>>,
-    left: u64,
+    remaining_bytes: u64,
     partial: Vec<u8>,
-    /// Records to leave out: all but the tail.
+    /// Number of lines still to skip before the tail starts.
     skip: u64,
 }
 
-/// What a log gave.
+/// The output of one read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Batch {
+pub struct LogBatch {
     /// Output in order, by stream.
-    pub pieces: Vec<(Stream, Vec<u8>)>,
+    pub chunks: Vec<(Stream, Vec<u8>)>,
 }
 
 impl LogReader {
-    /// A reader of the log at `path`. Blocking.
+    /// Opens the log at `path`. Blocking.
     pub fn open(path: &Path, options: LogOptions) -> io::Result<LogReader> {
-        let files = parts(path);
+        let files = log_files(path);
         let skip = match options.tail {
             None => 0,
-            Some(tail) => count(&files, options.since)?.saturating_sub(tail),
+            Some(tail) => count_lines(&files, options.since)?.saturating_sub(tail),
         };
         Ok(LogReader {
             path: path.to_owned(),
-            left: options.limit.unwrap_or(u64::MAX),
+            remaining_bytes: options.limit.unwrap_or(u64::MAX),
             options,
-            waiting: files.into(),
+            pending_files: files.into(),
             current: None,
             partial: Vec::new(),
             skip,
         })
     }
 
-    /// Whether the limit is reached.
-    pub fn is_full(&self) -> bool {
-        self.left == 0
+    /// Whether the byte limit has been reached.
+    pub fn is_limit_reached(&self) -> bool {
+        self.remaining_bytes == 0
     }
 
-    /// What can be read now; empty at the end. Blocking.
-    pub fn read(&mut self) -> io::Result<Batch> {
-        let (mut batch, mut size) = (Batch::default(), 0);
-        while size < BATCH && self.left > 0 {
+    /// Returns the output that is available now; empty at the end of the log. Blocking.
+    pub fn read(&mut self) -> io::Result<LogBatch> {
+        let (mut batch, mut size) = (LogBatch::default(), 0);
+        while size < BATCH_SIZE && self.remaining_bytes > 0 {
             let Some(line) = self.next_line()? else { break };
             if let Some((stream, output)) = self.output(&line) {
                 size += output.len();
-                match batch.pieces.last_mut() {
+                match batch.chunks.last_mut() {
                     Some((last, bytes)) if *last == stream => bytes.extend(output),
-                    _ => batch.pieces.push((stream, output)),
+                    _ => batch.chunks.push((stream, output)),
                 }
             }
         }
         Ok(batch)
     }
 
-    /// Waits until there may be more than when it last returned; false if nothing more will come.
-    pub async fn more(&self, feed: &mut watch::Receiver<Feed>) -> bool {
-        if !self.options.follow || self.is_full() || feed.borrow().ended {
+    /// Waits until the log may have grown since the last call. Returns false if there will be no more output.
+    pub async fn wait_for_more(&self, progress: &mut watch::Receiver<LogProgress>) -> bool {
+        if !self.options.follow || self.is_limit_reached() || progress.borrow().ended {
             return false;
         }
-        feed.changed().await.is_ok()
+        progress.changed().await.is_ok()
     }
 
     fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
@@ -108,7 +108,7 @@ impl LogReader {
             if self.partial.pop_if(|last| *last == b'\n').is_some() {
                 return Ok(Some(std::mem::take(&mut self.partial)));
             }
-            if self.waiting.is_empty() && !self.rotated()? {
+            if self.pending_files.is_empty() && !self.rotated()? {
                 return Ok(None);
             }
             self.current = None;
@@ -116,18 +116,19 @@ impl LogReader {
     }
 
     fn open_next(&mut self) -> io::Result<bool> {
-        let next = self.waiting.pop_front().map(|path| open(&path)).transpose()?;
+        let next = self.pending_files.pop_front().map(|path| open(&path)).transpose()?;
         self.current = next.map(BufReader::new);
         Ok(self.current.is_some())
     }
 
-    /// At the end of the newest file known: whether it was put aside since, so that a newer one has to be read.
+    /// Called at the end of the newest known file. Returns whether it has been rotated since, so that a newer file must
+    /// be read.
     fn rotated(&mut self) -> io::Result<bool> {
         let Some(reader) = &self.current else { return Ok(false) };
-        let ours = reader.get_ref().metadata()?.ino();
+        let current_inode = reader.get_ref().metadata()?.ino();
         match std::fs::metadata(&self.path) {
-            Ok(newest) if newest.ino() != ours => {
-                self.waiting.push_back(self.path.clone());
+            Ok(newest) if newest.ino() != current_inode => {
+                self.pending_files.push_back(self.path.clone());
                 Ok(true)
             }
             _ => Ok(false),
@@ -136,7 +137,7 @@ impl LogReader {
 
     fn output(&mut self, line: &[u8]) -> Option<(Stream, Vec<u8>)> {
         let record = parse(line)?;
-        if !is_wanted(self.options.since, record.timestamp()) {
+        if !matches_since(self.options.since, record.timestamp()) {
             return None;
         }
         if self.skip > 0 {
@@ -152,24 +153,24 @@ impl LogReader {
         if record.whole {
             output.push(b'\n');
         }
-        output.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
-        self.left -= output.len() as u64;
+        output.truncate(usize::try_from(self.remaining_bytes).unwrap_or(usize::MAX));
+        self.remaining_bytes -= output.len() as u64;
         Some((record.stream, output))
     }
 }
 
-fn is_wanted(since: Option<Timestamp>, time: Option<Timestamp>) -> bool {
+fn matches_since(since: Option<Timestamp>, time: Option<Timestamp>) -> bool {
     since.is_none_or(|since| time.is_none_or(|time| time >= since))
 }
 
-/// The number of lines that are wanted; the last may have no end.
-fn count(files: &[PathBuf], since: Option<Timestamp>) -> io::Result<u64> {
+/// Counts the lines that match `since`, including an unterminated last line.
+fn count_lines(files: &[PathBuf], since: Option<Timestamp>) -> io::Result<u64> {
     let (mut lines, mut line, mut unfinished) = (0, Vec::new(), false);
     for path in files {
         let mut reader = BufReader::new(open(path)?);
         while reader.read_until(b'\n', &mut line)? > 0 {
             line.pop_if(|last| *last == b'\n');
-            if let Some(record) = parse(&line).filter(|record| is_wanted(since, record.timestamp())) {
+            if let Some(record) = parse(&line).filter(|record| matches_since(since, record.timestamp())) {
                 lines += u64::from(record.whole);
                 unfinished = !record.whole;
             }
@@ -181,13 +182,13 @@ fn count(files: &[PathBuf], since: Option<Timestamp>) -> io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use xebec_node_plan::logline::write;
+    use xebec_node_plan::container::logline::write;
 
     use super::super::file::{LogFile, Rotation};
     use super::*;
 
-    fn small(largest: u64) -> Rotation {
-        Rotation { largest, ..Rotation::default() }
+    fn small(max_size: u64) -> Rotation {
+        Rotation { largest: max_size, ..Rotation::default() }
     }
 
     fn record(second: i64, text: &str) -> Vec<u8> {
@@ -198,7 +199,7 @@ mod tests {
 
     fn read(path: &Path, options: LogOptions) -> String {
         let batch = LogReader::open(path, options).unwrap().read().unwrap();
-        batch.pieces.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
+        batch.chunks.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
     }
 
     #[test]
@@ -209,7 +210,7 @@ mod tests {
         for second in 1..=6 {
             file.write(&record(second, &format!("line {second}"))).unwrap();
         }
-        assert!(parts(&path).len() > 1, "it was rotated");
+        assert!(log_files(&path).len() > 1, "the log was rotated");
         let options = LogOptions::default;
         assert_eq!(read(&path, LogOptions { tail: Some(2), ..options() }), "line 5\nline 6\n");
         assert_eq!(read(&path, LogOptions { tail: Some(0), ..options() }), "");
@@ -221,19 +222,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_that_comes_between_reading_and_waiting_is_not_waited_for() {
+    async fn line_written_between_read_and_wait_is_not_missed() {
         let directory = tempfile::tempdir().unwrap();
         let follow = LogOptions { follow: true, ..LogOptions::default() };
         let reader = LogReader::open(&directory.path().join("0.log"), follow).unwrap();
-        let (writer, mut feed) = watch::channel(Feed::default());
-        writer.send_modify(|feed| feed.written += 1);
-        let patience = std::time::Duration::from_millis(10);
-        assert_eq!(tokio::time::timeout(patience, reader.more(&mut feed)).await, Ok(true));
-        assert!(tokio::time::timeout(patience, reader.more(&mut feed)).await.is_err(), "nothing has come since");
+        let (writer, mut progress) = watch::channel(LogProgress::default());
+        writer.send_modify(|progress| progress.written += 1);
+        let wait = std::time::Duration::from_millis(10);
+        assert_eq!(tokio::time::timeout(wait, reader.wait_for_more(&mut progress)).await, Ok(true));
+        assert!(
+            tokio::time::timeout(wait, reader.wait_for_more(&mut progress)).await.is_err(),
+            "nothing has been written since"
+        );
     }
 
     #[test]
-    fn a_last_line_without_an_end_is_a_line() {
+    fn unterminated_last_line_counts_as_a_line() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("0.log");
         let mut last = Vec::new();
@@ -249,7 +253,7 @@ two"
     }
 
     #[test]
-    fn a_link_in_place_of_a_log_is_refused() {
+    fn symlink_in_place_of_a_log_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("0.log");
         std::os::unix::fs::symlink("/etc/passwd", &path).unwrap();
@@ -260,14 +264,14 @@ two"
     }
 
     #[test]
-    fn a_reader_goes_on_after_rotation() {
+    fn reader_continues_after_rotation() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("0.log");
         let mut file = LogFile::open(&path, small(60)).unwrap();
         file.write(&record(1, "one")).unwrap();
         let mut reader = LogReader::open(&path, LogOptions { follow: true, ..LogOptions::default() }).unwrap();
-        let text = |batch: Batch| -> String {
-            batch.pieces.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
+        let text = |batch: LogBatch| -> String {
+            batch.chunks.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
         };
         assert_eq!(text(reader.read().unwrap()), "one\n");
         file.write(&record(2, "two")).unwrap();

@@ -1,31 +1,31 @@
-//! The last lines of a log, as they stand in for the termination message of a container that failed without one.
+//! Reads the last lines of a log, which serve as the termination message of a container that failed without one.
 //!
-//! A log may be large and an end is quick, so only its last bytes are read, wherever rotation has put them.
+//! A log can be large and this has to be fast, so only its last bytes are read, across rotated files if necessary.
 
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use xebec_node_plan::logline::{LONGEST, parse};
+use xebec_node_plan::container::logline::{MAX_RECORD_LENGTH, parse};
 
-use super::file::{open, parts};
+use super::file::{log_files, open};
 
-/// No more bytes than this, and no more lines: as a kubelet has it.
-const BYTES: usize = 2048;
-const LINES: usize = 80;
-/// The last bytes of the files that are looked at. The first record among them may be cut, and is at most half of this; the rest
-/// holds enough, whether its lines are long or short.
-const WINDOW: u64 = 2 * (LONGEST as u64 + 1024);
+/// The same byte and line limits as the kubelet's.
+const MAX_BYTES: usize = 2048;
+const MAX_LINES: usize = 80;
+/// How many trailing bytes of the files are read. The first record in them may be incomplete, and takes at most half;
+/// the rest is enough for both long and short lines.
+const READ_WINDOW: u64 = 2 * (MAX_RECORD_LENGTH as u64 + 1024);
 
-/// The end of the log at `path`. Blocking.
+/// Returns the end of the log at `path`. Blocking.
 pub fn tail(path: &Path) -> io::Result<String> {
     let mut records = Vec::new();
-    for part in parts(path).iter().rev() {
-        let room = WINDOW - records.len() as u64;
+    for part in log_files(path).iter().rev() {
+        let remaining = READ_WINDOW - records.len() as u64;
         let mut file = open(part)?;
         let size = file.metadata()?.len();
-        file.seek(SeekFrom::Start(size.saturating_sub(room)))?;
+        file.seek(SeekFrom::Start(size.saturating_sub(remaining)))?;
         let mut earlier = Vec::new();
-        file.take(room).read_to_end(&mut earlier)?;
+        file.take(remaining).read_to_end(&mut earlier)?;
         earlier.append(&mut records);
         records = earlier;
     }
@@ -41,14 +41,14 @@ fn last_lines(records: &[u8]) -> String {
         }
     }
     let lines: Vec<&[u8]> = text.split_inclusive(|byte| *byte == b'\n').collect();
-    let last = lines[lines.len().saturating_sub(LINES)..].concat();
-    String::from_utf8_lossy(&last[last.len().saturating_sub(BYTES)..]).into_owned()
+    let last = lines[lines.len().saturating_sub(MAX_LINES)..].concat();
+    String::from_utf8_lossy(&last[last.len().saturating_sub(MAX_BYTES)..]).into_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use xebec_node_plan::logline::{Lines, Stream, write};
+    use xebec_node_plan::container::logline::{LineSplitter, Stream, write};
 
     use super::super::file::{LogFile, Rotation};
     use super::*;
@@ -58,9 +58,9 @@ mod tests {
         let path = directory.path().join("0.log");
         let mut file = LogFile::open(&path, Rotation { largest: 1000, ..Rotation::default() }).unwrap();
         for line in lines {
-            Lines::default().push(format!("{line}\n").as_bytes(), |whole, content| {
+            LineSplitter::default().push(format!("{line}\n").as_bytes(), |is_complete, content| {
                 let mut record = Vec::new();
-                write(&mut record, Timestamp::UNIX_EPOCH, Stream::Stderr, whole, content);
+                write(&mut record, Timestamp::UNIX_EPOCH, Stream::Stderr, is_complete, content);
                 file.write(&record).unwrap();
             });
         }
@@ -68,12 +68,12 @@ mod tests {
     }
 
     #[test]
-    fn the_last_lines_are_found_wherever_they_are() {
+    fn tail_is_limited_and_spans_rotated_files() {
         check(&[], "");
         check(&["boom".to_owned()], "boom\n");
         let numbered: Vec<String> = (0..200).map(|number| number.to_string()).collect();
         check(&numbered, &(numbered[120..].join("\n") + "\n"));
-        let long = ["x".repeat(3 * LONGEST + 7), "y".repeat(1000)];
-        check(&long, &format!("{}\n{}\n", "x".repeat(BYTES - 1002), long[1]));
+        let long = ["x".repeat(3 * MAX_RECORD_LENGTH + 7), "y".repeat(1000)];
+        check(&long, &format!("{}\n{}\n", "x".repeat(MAX_BYTES - 1002), long[1]));
     }
 }

@@ -1,43 +1,43 @@
-//! Asking plugins: whoever does not answer is given up.
+//! gRPC calls to plugins, with timeouts.
 
 use std::time::Duration;
 
 use tonic::{Request, Response, Status};
 
-/// For what takes no work. Who does not say who it is within this is tried again.
-pub(crate) const INTRODUCTION: Duration = Duration::from_secs(10);
+/// Timeout for calls that involve no work. A plugin that does not return its info within it is retried.
+pub(crate) const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A plugin does not answer as it should.
+/// A failed call to a plugin.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// It said no.
+    /// The plugin returned an error.
     #[error("rpc error: code = {:?} desc = {}", .0.code(), .0.message())]
     Refused(Box<Status>),
-    /// It says nothing.
+    /// The plugin did not respond in time.
     #[error("driver {driver} has not answered {call} in time")]
     Silent {
-        /// The driver, or the socket by which one announces itself.
+        /// The driver's name, or its registration socket.
         driver: String,
-        /// What it was asked.
+        /// The name of the call.
         call: &'static str,
     },
 }
 
-/// The plugin is told how long it is waited for.
-pub(crate) fn timed<T>(message: T, patience: Duration) -> Request<T> {
+/// Builds a request that carries its timeout to the plugin.
+pub(crate) fn timed<T>(message: T, timeout: Duration) -> Request<T> {
     let mut request = Request::new(message);
-    request.set_timeout(patience);
+    request.set_timeout(timeout);
     request
 }
 
-/// Awaits an answer, and says who gave none.
+/// Awaits a response, and names the driver in a timeout error.
 pub(crate) async fn call<T>(
     driver: &str,
     name: &'static str,
-    patience: Duration,
-    answer: impl Future<Output = Result<Response<T>, Status>>,
+    timeout: Duration,
+    response: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, CallError> {
-    match tokio::time::timeout(patience, answer).await {
+    match tokio::time::timeout(timeout, response).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(CallError::Refused(Box::new(status))),
         Err(_) => Err(CallError::Silent { driver: driver.to_owned(), call: name }),

@@ -1,4 +1,4 @@
-//! The agent's start: pods that still run are taken up, whatever belongs to none is removed.
+//! At agent startup, adopts the pods that are still running and removes anything that belongs to no pod.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -6,46 +6,48 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::join_all;
-use xebec_node_plan::pod::action::Desired;
-use xebec_node_plan::pod::event::Event;
+use xebec_node_host::clock::now;
+use xebec_node_network::NetworkError;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::desired::references::References;
+use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::observed::{ContainerRecord, Preparation};
 use xebec_node_plan::pod::status::status;
-use xebec_node_plan::promises::Promises;
-use xebec_node_plan::references::References;
+use xebec_node_plan::resources::allocation::NodeAllocations;
 use xebec_proto::causes::chain;
 
 use super::manager::Pods;
 use super::state::{SavedPod, StateError};
+use crate::containerd::retry_timeouts;
 use crate::containerd::{ContainerInfo, RuntimeError, TaskState};
-use crate::facts::{note_boot, retry_timeouts};
-use crate::network::NetworkError;
-use crate::node::{Node, now};
+use crate::node::Node;
+use crate::node_info::record_boot_id;
 use crate::steps::{PodContext, image_volumes, sandbox};
 use crate::volumes::nfs;
 
-/// Pods cannot be taken up.
+/// An error adopting pods.
 #[derive(Debug, thiserror::Error)]
 pub enum AdoptError {
-    /// The runtime does not say what runs.
+    /// The runtime could not list its containers.
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
-    /// The network does not take them.
-    #[error("cannot take up the network of pods")]
+    /// The network could not adopt the pods.
+    #[error("cannot adopt the network of existing pods")]
     Network(#[from] NetworkError),
 }
 
-/// Takes up what is there; gives the number of pods.
+/// Adopts the existing pods, and returns their number.
 pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
-    super::orphans::directories(node)?;
-    let saved = read_all(node, note_boot(node));
+    super::orphans::directories(&node.layout)?;
+    let saved = read_all(node, record_boot_id(&node.config.node_name, &node.config.data_dir, &node.uplink));
     node.network.adopt(&addresses(&saved)).await?;
     sweep(node, &saved).await?;
     for (uid, pod) in &saved {
-        node.numa.take_up(&node.cpus, &node.devices, uid, &pod.observed.places);
+        node.numa.restore(&node.cpus, &node.devices, uid, &pod.observed.places);
     }
-    // All that is promised is known before a pod asks for more.
-    node.promises.send_modify(|promises| saved.values().for_each(|pod| promise(pod, promises)));
-    node.share_out();
+    // Record all existing allocations before any pod requests more.
+    node.promises.send_modify(|allocations| saved.values().for_each(|pod| record_allocation(pod, allocations)));
+    node.update_cgroup_shares();
     let count = saved.len();
     for (_, pod) in saved {
         pods.resume(pod);
@@ -54,45 +56,45 @@ pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
 }
 
 fn read_all(node: &Arc<Node>, has_rebooted: bool) -> BTreeMap<String, SavedPod> {
-    let mut all = BTreeMap::new();
+    let mut by_pod = BTreeMap::new();
     for directory in directories(&node.layout.pods()) {
         let uid = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
         match SavedPod::read(&directory) {
             Ok(saved) if saved.pod.metadata.uid.as_deref() == Some(uid.as_str()) => {
-                all.insert(uid, revived(node, saved, has_rebooted));
+                by_pod.insert(uid, recover(node, saved, has_rebooted));
             }
-            Ok(_) => tracing::warn!(path = %directory.display(), "a pod's record is in the wrong place"),
+            Ok(_) => tracing::warn!(path = %directory.display(), "saved pod state is in the wrong directory"),
             Err(StateError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => tracing::warn!(error = chain(&error), "a pod's record cannot be used"),
+            Err(error) => tracing::warn!(error = chain(&error), "failed to read saved pod state"),
         }
     }
-    all
+    by_pod
 }
 
-/// Forgets what cannot have survived.
-fn revived(node: &Arc<Node>, mut saved: SavedPod, has_rebooted: bool) -> SavedPod {
-    saved.observed.adopted();
+/// Discards the parts of a saved pod's state that cannot have survived.
+fn recover(node: &Arc<Node>, mut saved: SavedPod, has_rebooted: bool) -> SavedPod {
+    saved.observed.on_adopted();
     let desired = Desired { pod: saved.pod.clone(), removed: false, references: References::default() };
     let context = PodContext { node: node.clone(), desired: Arc::new(desired), addresses: None };
     sandbox::recover_at_start(&context, &saved.observed);
-    let pinned = sandbox::own(&context).are_pinned(&context.namespaces());
+    let pinned = sandbox::pod_namespaces(&context).are_pinned(&context.namespaces());
     let [has_sandbox, has_volumes] =
         [&saved.observed.sandbox, &saved.observed.volumes].map(|part| *part == Preparation::Ready);
     let event = match has_rebooted {
-        true if has_sandbox || has_volumes => Event::NodeRebooted,
-        false if has_sandbox && !pinned => Event::SandboxLost,
+        true if has_sandbox || has_volumes => PodEvent::NodeRebooted,
+        false if has_sandbox && !pinned => PodEvent::SandboxLost,
         _ => return saved,
     };
     saved.observed.record(context.desired.spec(), event, now());
-    // The masters still show its containers as running, and cleaning up after them takes a while.
+    // The masters still show its containers as running, and the cleanup takes a while.
     let status = status(&context.desired, &saved.observed, saved.status.as_ref(), node.addresses(), now());
     node.uplink.pod_status(context.namespace(), context.name(), context.uid(), &status);
     saved
 }
 
-fn promise(saved: &SavedPod, promises: &mut Promises) {
+fn record_allocation(saved: &SavedPod, allocations: &mut NodeAllocations) {
     if let (Some(uid), Some(spec)) = (&saved.pod.metadata.uid, &saved.pod.spec) {
-        promises.note(uid, Some(saved.observed.promised(spec)));
+        allocations.set(uid, Some(saved.observed.allocated(spec)));
     }
 }
 
@@ -109,34 +111,34 @@ async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(
     let known: BTreeSet<String> = saved.values().flat_map(instances).collect();
     for container in retry_timeouts(|| node.runtime.list()).await? {
         if known.contains(&container.id) {
-            take_up(node, &container);
+            restore_assignments(node, &container);
         } else if let Err(error) = node.runtime.delete(&container.id).await {
-            tracing::warn!(id = %container.id, error = chain(&error), "a container of no pod could not be deleted");
+            tracing::warn!(id = %container.id, error = chain(&error), "failed to delete orphaned container");
         }
     }
-    // Together, for a server that is silent holds up each for a while.
-    join_all(strays(&node.layout.nfs(), saved).iter().map(|directory| unmount(directory))).await;
+    // Concurrently, because an unresponsive server delays each unmount.
+    join_all(orphaned_directories(&node.layout.nfs(), saved).iter().map(|directory| unmount(directory))).await;
     for uid in node.cgroups.pods().iter().filter(|uid| !saved.contains_key(*uid)) {
         node.cgroups.remove_pod(uid);
     }
     for directory in directories(&node.layout.exec()) {
         if let Err(error) = std::fs::remove_dir_all(&directory) {
-            tracing::debug!(path = %directory.display(), %error, "the pipes of a command could not be removed");
+            tracing::debug!(path = %directory.display(), %error, "failed to remove the pipes of an exec session");
         }
     }
     node.logs.sweep(|uid| node.layout.pod(uid).exists());
     Ok(())
 }
 
-/// A container keeps what it has of the node's hardware, unless the machine was restarted since.
-fn take_up(node: &Node, container: &ContainerInfo) {
+/// Restores a container's device and CPU assignments, unless the machine has rebooted since.
+fn restore_assignments(node: &Node, container: &ContainerInfo) {
     if container.state != TaskState::None {
-        node.devices.take_up(container);
-        node.cpus.take_up(container);
+        node.devices.restore(container);
+        node.cpus.restore(container);
     }
 }
 
-/// The newest instances of the pod's containers, and the images that it may have mounted.
+/// Returns the IDs of the pod's newest container instances, and of the image volumes that it may have mounted.
 fn instances(pod: &SavedPod) -> Vec<String> {
     let records = pod.observed.containers.values();
     let newest = records.filter_map(ContainerRecord::instance_id).cloned();
@@ -146,15 +148,15 @@ fn instances(pod: &SavedPod) -> Vec<String> {
 
 async fn unmount(directory: &Path) {
     if let Err(error) = nfs::unmount(directory).await {
-        tracing::warn!(path = %directory.display(), error = chain(&error), "volumes of no pod could not be unmounted");
+        tracing::warn!(path = %directory.display(), error = chain(&error), "failed to unmount orphaned volumes");
     }
 }
 
-/// The directories of pods that are no more.
-fn strays(path: &Path, saved: &BTreeMap<String, SavedPod>) -> Vec<PathBuf> {
-    let mut all = directories(path);
-    all.retain(|directory| !saved.contains_key(&*directory.file_name().unwrap_or_default().to_string_lossy()));
-    all
+/// Returns the directories of pods that no longer exist.
+fn orphaned_directories(path: &Path, saved: &BTreeMap<String, SavedPod>) -> Vec<PathBuf> {
+    let mut pod_dirs = directories(path);
+    pod_dirs.retain(|directory| !saved.contains_key(&*directory.file_name().unwrap_or_default().to_string_lossy()));
+    pod_dirs
 }
 
 fn directories(path: &Path) -> Vec<PathBuf> {

@@ -1,19 +1,22 @@
-//! Pods: one task each, which takes what the plan decides and does it.
+//! Pod management: one worker task per pod, which executes what the plan decides.
 //!
 //! ```text
-//! link ──Work (bounded)──▶ Pods ──Desired (watch, latest wins)──▶ Worker, one a pod ──▶ steps
+//! link ──Work (bounded)──▶ Pods ──Desired (watch, latest wins)──▶ Worker, one per pod ──▶ steps
 //!                            │                                        │
 //!                            └─ streams ◀── Observed (watch) ─────────┴──▶ Uplink (status, events)
 //! ```
 
 mod adopt;
+pub(crate) mod certificates;
 mod manager;
 mod mounting;
 mod orphans;
 mod probe_counts;
-mod removals;
 mod repair;
 mod state;
+pub(crate) mod static_pods;
+pub mod streams;
+mod volume_removal;
 mod worker;
 
 #[cfg(test)]

@@ -1,21 +1,23 @@
-//! Directories of pods whose record cannot be read: after a power cut, or on a failing disk.
+//! Handles the directories of pods whose saved state cannot be read, after a power failure or on a failing disk.
 //!
-//! A missing record does not mean that the pod is gone. Its `emptyDir` volumes and logs are kept, and the pod uses them again when the masters
-//! send it. They are removed only when the masters' complete list lacks the pod.
+//! Missing state does not mean that the pod is gone. Its `emptyDir` volumes and logs are retained, and the pod reuses
+//! them when the masters send it. They are removed only when the masters' complete list lacks the pod.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::containerd::RuntimeError;
-use crate::node::Node;
-use crate::removal::remove_tree;
-use crate::sandbox::{netns, unpin};
-use crate::volumes::take_down;
+use xebec_node_host::layout::Layout;
 
-/// The uids of all pods that have a directory. If that is unknown, nothing may be taken for an orphan.
-pub(super) fn directories(node: &Node) -> Result<BTreeSet<String>, RuntimeError> {
-    let path = node.layout.pods();
+use crate::containerd::RuntimeError;
+use crate::linux::removal::remove_tree;
+use crate::logs::LogStore;
+use crate::sandbox::{netns, unpin};
+use crate::volumes::tear_down;
+
+/// Returns the UIDs of all pods that have a directory. If this fails, nothing may be treated as an orphan.
+pub(super) fn directories(layout: &Layout) -> Result<BTreeSet<String>, RuntimeError> {
+    let path = layout.pods();
     let listed = std::fs::read_dir(&path).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
     match listed {
         Ok(entries) => {
@@ -27,26 +29,26 @@ pub(super) fn directories(node: &Node) -> Result<BTreeSet<String>, RuntimeError>
     }
 }
 
-/// Removes the directories, logs and pins of pods that do not exist. Blocking.
-pub(super) fn remove(node: &Node, exists: impl Fn(&str) -> bool) {
-    let Ok(uids) = directories(node) else { return };
+/// Removes the directories, logs and pinned namespaces of pods that do not exist. Blocking.
+pub(super) fn remove(layout: &Layout, logs: &LogStore, exists: impl Fn(&str) -> bool) {
+    let Ok(uids) = directories(layout) else { return };
     for uid in uids.iter().filter(|uid| !exists(uid)) {
-        let directory = node.layout.pod(uid);
+        let directory = layout.pod(uid);
         match remove_directory(&directory) {
-            Ok(()) => node.logs.sweep(|other| other != uid.as_str()),
+            Ok(()) => logs.sweep(|other| other != uid.as_str()),
             Err(error) => {
                 tracing::warn!(path = %directory.display(), %error, "cannot remove the files of a deleted pod")
             }
         }
     }
     // An older agent does not know these pins, and leaves them when it removes a pod.
-    if let Err(error) = netns::sweep(&node.layout.pods(), &exists) {
+    if let Err(error) = netns::sweep(&layout.pods(), &exists) {
         tracing::warn!(%error, "cannot remove the network namespace of a deleted pod");
     }
 }
 
 fn remove_directory(directory: &Path) -> io::Result<()> {
     unpin(&directory.join("ns")).map_err(io::Error::other)?;
-    take_down(&directory.join("volumes")).map_err(io::Error::other)?;
+    tear_down(&directory.join("volumes")).map_err(io::Error::other)?;
     remove_tree(directory)
 }

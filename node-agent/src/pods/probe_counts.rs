@@ -1,36 +1,36 @@
-//! How often a pod's probes have come out how, for who collects metrics.
+//! Counts a pod's probe results for metrics.
 //!
-//! As with a kubelet, a count goes on when its container is restarted, and begins anew with another agent process.
+//! As with the kubelet, the counts survive container restarts, and are reset when the agent restarts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use xebec_node_plan::pod::event::{ContainerEvent, Event};
-use xebec_node_plan::probe::ProbeKind;
+use xebec_node_plan::container::probe::ProbeKind;
+use xebec_node_plan::pod::event::{ContainerEvent, PodEvent};
 use xebec_proto::v1::{self, ProbeResults};
 
-/// Successes and failures, by container.
+/// Successes and failures, by container and probe kind.
 type Counts = BTreeMap<(String, ProbeKind), (u64, u64)>;
 
-/// All clones count together.
+/// A pod's probe result counters. Clones share them.
 #[derive(Clone, Default)]
 pub struct ProbeCounts(Arc<Mutex<Counts>>);
 
 impl ProbeCounts {
-    /// Counts an event that is a probe's result.
-    pub(super) fn note(&self, event: &Event) {
-        let Event::Container(container, ContainerEvent::ProbeDone(kind, success)) = event else { return };
+    /// Counts the event if it is a probe result.
+    pub(super) fn record(&self, event: &PodEvent) {
+        let PodEvent::Container(container, ContainerEvent::ProbeDone(kind, success)) = event else { return };
         let mut counts = self.lock();
         let (successful, failed) = counts.entry((container.clone(), *kind)).or_default();
         *(if *success { successful } else { failed }) += 1;
     }
 
-    /// As masters are told.
-    pub fn told(&self) -> Vec<ProbeResults> {
+    /// Returns the counts as they are reported to the masters.
+    pub fn report(&self) -> Vec<ProbeResults> {
         let counts = self.lock();
         let results = counts.iter().map(|((container, kind), (successful, failed))| ProbeResults {
             container: container.clone(),
-            kind: told_kind(*kind).into(),
+            kind: to_proto_kind(*kind).into(),
             successful: *successful,
             failed: *failed,
         });
@@ -42,7 +42,7 @@ impl ProbeCounts {
     }
 }
 
-fn told_kind(kind: ProbeKind) -> v1::ProbeKind {
+fn to_proto_kind(kind: ProbeKind) -> v1::ProbeKind {
     match kind {
         ProbeKind::Startup => v1::ProbeKind::Startup,
         ProbeKind::Readiness => v1::ProbeKind::Readiness,

@@ -1,7 +1,8 @@
-//! What is kept of a pod on disk, so that another agent process goes on with it: the pod, what was observed, the last status.
+//! The pod state that is saved to disk, so that the next agent can resume the pod: the pod, its observed state, and its
+//! last status.
 //!
-//! Files are replaced by a rename. They are not synced: after a power cut no container runs, and the masters send the pods
-//! again. Secrets are not among them.
+//! Files are replaced by a rename. They are not synced: after a power failure no container is running, and the masters
+//! send the pods again. Secrets are not saved.
 
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -9,47 +10,44 @@ use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use serde::{Deserialize, Serialize};
+use xebec_node_plan::container::probe::ProbeRun;
 use xebec_node_plan::pod::observed::Observed;
-use xebec_node_plan::probe::ProbeRun;
 
-/// A pod's record cannot be used.
+/// An error reading or writing a pod's saved state.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// It cannot be written or read.
-    #[error("cannot use {path}")]
+    /// The file cannot be read or written.
+    #[error("cannot access {path}")]
     Io {
-        /// Which file.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: io::Error,
     },
-    /// It cannot be understood.
-    #[error("{path} is not a pod's record")]
+    /// The file cannot be parsed.
+    #[error("{path} is not a valid pod state file")]
     Json {
-        /// Which file.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: serde_json::Error,
     },
 }
 
-/// A pod as it is kept.
+/// A pod's saved state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SavedPod {
-    /// The pod at its newest.
+    /// The latest version of the pod.
     pub pod: Pod,
-    /// What is known of it.
+    /// Its observed state.
     pub observed: Observed,
-    /// The status that was last told.
+    /// The last reported status.
     pub status: Option<PodStatus>,
 }
 
-const NAME: &str = "pod.json";
+const STATE_FILE: &str = "pod.json";
 
 impl SavedPod {
-    /// Of the course of its probes, the verdict alone is kept: the next agent tries them at once, and none is worth a write each time.
+    /// Saves only the verdict of each probe, not its progress: the next agent probes at once, and a write per probe run
+    /// would be wasteful.
     pub fn new(pod: Pod, observed: &Observed, status: PodStatus) -> SavedPod {
         let mut observed = observed.clone();
         for run in observed.containers.values_mut().flat_map(|container| container.probes.values_mut()) {
@@ -58,16 +56,16 @@ impl SavedPod {
         SavedPod { pod, observed, status: Some(status) }
     }
 
-    /// Reads a pod's record from its directory.
+    /// Reads the state from a pod's directory.
     pub fn read(directory: &Path) -> Result<SavedPod, StateError> {
-        let path = directory.join(NAME);
+        let path = directory.join(STATE_FILE);
         let bytes = std::fs::read(&path).map_err(|source| StateError::Io { path: path.clone(), source })?;
         serde_json::from_slice(&bytes).map_err(|source| StateError::Json { path, source })
     }
 
-    /// Writes it.
+    /// Writes the state to a pod's directory.
     pub fn write(&self, directory: &Path) -> Result<(), StateError> {
-        let (path, next) = (directory.join(NAME), directory.join("pod.json.next"));
+        let (path, next) = (directory.join(STATE_FILE), directory.join("pod.json.next"));
         let bytes = serde_json::to_vec(self).expect("API types have string keys only");
         let written = std::fs::create_dir_all(directory).and_then(|()| {
             let mut options = std::fs::OpenOptions::new();
@@ -82,12 +80,12 @@ impl SavedPod {
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::Probe;
-    use xebec_node_plan::probe::ProbeKind;
+    use xebec_node_plan::container::probe::ProbeKind;
 
     use super::*;
 
     #[test]
-    fn a_probe_is_kept_when_its_verdict_changes_and_not_each_time() {
+    fn saved_state_changes_only_when_a_probe_verdict_changes() {
         let directory = tempfile::tempdir().unwrap();
         let mut observed = Observed::default();
         let mut finish = |success| {
@@ -97,8 +95,8 @@ mod tests {
         };
         finish(true).write(directory.path()).unwrap();
         let record = SavedPod::read(directory.path()).unwrap();
-        for (success, is_kept) in [(true, true), (false, true), (false, true), (false, false)] {
-            assert_eq!(finish(success) == record, is_kept);
+        for (success, is_unchanged) in [(true, true), (false, true), (false, true), (false, false)] {
+            assert_eq!(finish(success) == record, is_unchanged);
         }
     }
 }

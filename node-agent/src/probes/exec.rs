@@ -1,27 +1,27 @@
-//! Commands as probes and hooks: exit code 0 is a success.
+//! Exec probes and hooks: exit code 0 is a success.
 
 use super::ProbeError;
 use crate::containerd::{ExecOutput, ExecSpec, Runtime};
 
-/// No more of a command's output is kept for messages.
-const LONGEST: usize = 1024;
+/// Maximum bytes of a command's output that are retained for messages.
+const MAX_OUTPUT_LEN: usize = 1024;
 
 pub(super) async fn run(runtime: &dyn Runtime, id: &str, command: Vec<String>) -> Result<(), ProbeError> {
     let spec = ExecSpec { command, stdin: false, tty: false };
     let mut session = runtime.exec(id, &spec).await?;
-    let mut said = Vec::new();
+    let mut captured = Vec::new();
     let mut code = 255;
     while let Some(output) = session.output.recv().await {
         match output {
             ExecOutput::Stdout(bytes) | ExecOutput::Stderr(bytes) => {
-                said.extend(bytes.iter().take(LONGEST.saturating_sub(said.len())));
+                captured.extend(bytes.iter().take(MAX_OUTPUT_LEN.saturating_sub(captured.len())));
             }
-            ExecOutput::Exited(ended) => code = ended,
+            ExecOutput::Exited(exit_code) => code = exit_code,
             ExecOutput::Lost => return Err(ProbeError::Lost),
         }
     }
     match code {
         0 => Ok(()),
-        code => Err(ProbeError::Command { code, output: String::from_utf8_lossy(&said).trim_end().to_owned() }),
+        code => Err(ProbeError::Command { code, output: String::from_utf8_lossy(&captured).trim_end().to_owned() }),
     }
 }

@@ -1,4 +1,4 @@
-//! gRPC probes: the server's own health service says that it serves.
+//! gRPC probes, which query the server's standard health service.
 
 use k8s_openapi::api::core::v1::GRPCAction;
 use tonic::transport::Endpoint;
@@ -15,8 +15,8 @@ pub(super) async fn check(host: &str, action: &GRPCAction) -> Result<(), ProbeEr
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| failed(error.into()))?;
     let channel = endpoint.connect().await.map_err(|error| failed(error.into()))?;
     let request = HealthCheckRequest { service: action.service.clone().unwrap_or_default() };
-    let answer = HealthClient::new(channel).check(request).await.map_err(|error| failed(error.into()))?;
-    match answer.into_inner().status() {
+    let response = HealthClient::new(channel).check(request).await.map_err(|error| failed(error.into()))?;
+    match response.into_inner().status() {
         ServingStatus::Serving => Ok(()),
         other => Err(ProbeError::Unhealthy(other.as_str_name())),
     }
@@ -30,20 +30,20 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_server_that_serves_is_healthy() {
+    async fn only_a_serving_service_is_healthy() {
         let (reporter, service) = tonic_health::server::health_reporter();
         reporter.set_service_status("shop", tonic_health::ServingStatus::NotServing).await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = i32::from(listener.local_addr().unwrap().port());
         let server = tonic::transport::Server::builder().add_service(service);
         let server = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let ask = async |service: Option<&str>| {
+        let probe = async |service: Option<&str>| {
             let action = GRPCAction { port, service: service.map(str::to_owned) };
             check("127.0.0.1", &action).await.map_err(|error| error.to_string())
         };
-        assert_eq!(ask(None).await, Ok(()));
-        assert_eq!(ask(Some("shop")).await, Err("service unhealthy (responded with NOT_SERVING)".to_owned()));
-        assert!(ask(Some("unknown")).await.is_err());
+        assert_eq!(probe(None).await, Ok(()));
+        assert_eq!(probe(Some("shop")).await, Err("service unhealthy (responded with NOT_SERVING)".to_owned()));
+        assert!(probe(Some("unknown")).await.is_err());
         server.abort();
     }
 }

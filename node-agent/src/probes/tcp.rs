@@ -1,4 +1,4 @@
-//! TCP probes: a connection that opens is a success.
+//! TCP probes: an established connection is a success.
 
 use tokio::net::TcpStream;
 

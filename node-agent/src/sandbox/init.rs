@@ -1,16 +1,19 @@
-//! The program of a pod's init, the first process of a namespace that containers share.
+//! The executable of a pod's init process: PID 1 of a PID namespace that containers share.
 //!
-//! It ignores the ends of its children, so that the kernel reaps them, and waits for ever. That is two system calls: the program is made
-//! here, less than 300 bytes long, instead of being a copy of the agent's. Containers that may trace others can reach the memory and the
-//! file of this process; there is nothing in them. Per pod it takes some kilobytes of memory.
+//! It ignores SIGCHLD, so that the kernel reaps its children, and then sleeps forever. That takes two system calls, so
+//! the executable is generated here, in less than 300 bytes, instead of being a copy of the agent's. Containers with
+//! ptrace permission can read this process's memory and file, which contain nothing. It uses a few kilobytes of memory
+//! per pod.
 
-/// Where the program is loaded.
-const ADDRESS: u64 = 0x40_0000;
+pub use crate::compat::deprecated_sandbox_init_aliases::*;
+
+/// The executable's load address.
+const LOAD_ADDRESS: u64 = 0x40_0000;
 /// ELF header and one program header.
-const HEADERS: usize = 64 + 56;
+const HEADERS_LEN: usize = 64 + 56;
 
-/// `EM_X86_64` or `EM_AARCH64`, and the instructions: `rt_sigaction(SIGCHLD, &ACTION, NULL, 8)`, then `pause` or `ppoll` in a loop.
-/// What is called [`ACTION`] follows them immediately.
+/// `EM_X86_64` or `EM_AARCH64`, and the instructions: `rt_sigaction(SIGCHLD, &ACTION, NULL, 8)`, then `pause` or
+/// `ppoll` in a loop. [`ACTION`] follows them immediately.
 #[cfg(target_arch = "x86_64")]
 const MACHINE: (u16, &[u8]) = (
     62,
@@ -49,21 +52,23 @@ const MACHINE: (u16, &[u8]) = (
 /// The kernel's `struct sigaction`: `SIG_IGN`, no flags, no restorer, no mask.
 const ACTION: [u64; 4] = [1, 0, 0, 0];
 
-/// The program's file.
-pub fn program() -> Vec<u8> {
+/// Generates the ELF file.
+pub fn executable() -> Vec<u8> {
     let (machine, code) = MACHINE;
-    let length = (HEADERS + code.len() + size_of_val(&ACTION)) as u64;
-    let entry = ADDRESS + HEADERS as u64;
+    let length = (HEADERS_LEN + code.len() + size_of_val(&ACTION)) as u64;
+    let entry = LOAD_ADDRESS + HEADERS_LEN as u64;
     let mut file = b"\x7fELF\x02\x01\x01".to_vec(); // 64 bits, little-endian
     file.resize(16, 0);
     let mut put = |fields: &[(u64, usize)]| {
         fields.iter().for_each(|(value, size)| file.extend(&value.to_le_bytes()[..*size]));
     };
-    // An executable of this machine: entry, program headers after this one, no sections, flags, sizes and counts.
+    // ELF header: executable type, machine, entry, program headers right after it, no sections, flags, sizes and
+    // counts.
     put(&[(2, 2), (machine.into(), 2), (1, 4), (entry, 8), (64, 8), (0, 8), (0, 4)]);
     put(&[(64, 2), (56, 2), (1, 2), (0, 2), (0, 2), (0, 2)]);
-    // The whole file is loaded, to be read and executed: type, flags, offset, addresses, sizes, alignment.
-    put(&[(1, 4), (5, 4), (0, 8), (ADDRESS, 8), (ADDRESS, 8), (length, 8), (length, 8), (0x1_0000, 8)]);
+    // Program header that loads the whole file, readable and executable: type, flags, offset, addresses, sizes,
+    // alignment.
+    put(&[(1, 4), (5, 4), (0, 8), (LOAD_ADDRESS, 8), (LOAD_ADDRESS, 8), (length, 8), (length, 8), (0x1_0000, 8)]);
     file.extend(code);
     file.extend(ACTION.iter().flat_map(|word| word.to_le_bytes()));
     file
@@ -79,10 +84,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_program_ignores_the_ends_of_its_children_and_waits() {
+    fn init_ignores_sigchld_and_sleeps() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("init");
-        std::fs::write(&path, program()).unwrap();
+        std::fs::write(&path, executable()).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o555)).unwrap();
         let mut process = std::process::Command::new(&path).spawn().unwrap();
         let status = format!("/proc/{}/status", process.id());
@@ -92,7 +97,7 @@ mod tests {
         };
         let is_waiting =
             || std::fs::read_to_string(&status).is_ok_and(|status| ignores(&status) && status.contains("S (sleeping)"));
-        assert!(wait::becomes_true(Duration::from_secs(30), is_waiting), "it does not get to wait");
+        assert!(wait::becomes_true(Duration::from_secs(30), is_waiting), "the init process did not reach its sleep");
         assert!(process.try_wait().unwrap().is_none());
         process.kill().unwrap();
         process.wait().unwrap();

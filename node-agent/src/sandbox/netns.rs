@@ -1,7 +1,9 @@
-//! Pods' network namespaces in `/run/netns`, where `ip netns` lists them and CNI plugins that run in pods, such as Multus' daemon, open them.
+//! Pods' network namespaces in `/run/netns`, where `ip netns` lists them and CNI plugins that run in pods, such as
+//! Multus' daemon, open them.
 //!
-//! This is a second pin. The first, in the pod's directory, decides whether a sandbox exists, so agents of any release adopt each other's
-//! pods. Names are `xebec-<node>-<pod uid>`, where `<node>` is a hash of the directory of pods: several nodes can share a machine.
+//! This is a second pin. The first, in the pod's directory, decides whether a sandbox exists, so agents of any release
+//! adopt each other's pods. Names are `xebec-<node>-<pod uid>`, where `<node>` is a hash of the pods directory: several
+//! nodes can share a machine.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,16 +12,16 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use sha2::{Digest, Sha256};
+use xebec_node_host::files;
 use xebec_proto::token::hex;
 
 use super::{NET, is_pinned, pin_namespace};
-use crate::files;
 
 const DIRECTORY: &str = "/run/netns";
 /// Exists if an agent mounted [`DIRECTORY`].
 const MARKER: &str = "/run/xebec-netns";
 
-/// Where the network namespace of a pod is published. `directory` is `<pods>/<uid>/ns`.
+/// Returns the path at which a pod's network namespace is published. `directory` is `<pods>/<uid>/ns`.
 pub(crate) fn path(directory: &Path) -> PathBuf {
     let pod = directory.parent().unwrap_or(directory);
     let uid = pod.file_name().unwrap_or_default().to_string_lossy();
@@ -31,7 +33,7 @@ fn prefix(pods: &Path) -> String {
     format!("xebec-{}-", hex(&Sha256::digest(pods.as_os_str().as_encoded_bytes())[..4]))
 }
 
-/// Publishes the namespace that is pinned in `directory`, unless that is done. Blocking.
+/// Publishes the namespace that is pinned in `directory`, unless it already is. Blocking.
 pub(crate) fn publish(directory: &Path) -> io::Result<PathBuf> {
     let path = path(directory);
     if !is_pinned(&path) {
@@ -82,7 +84,7 @@ pub(crate) fn remove_directory() {
     if fs::remove_file(MARKER).is_ok() && is_empty() {
         let removed = umount2(DIRECTORY, MntFlags::MNT_DETACH).map_err(io::Error::from);
         if let Err(error) = removed.and_then(|()| fs::remove_dir(DIRECTORY)) {
-            tracing::debug!(%error, "cannot remove the directory of network namespaces");
+            tracing::debug!(%error, "failed to remove the network namespace directory");
         }
     }
 }

@@ -1,52 +1,48 @@
-//! systemd-logind, over the system's D-Bus: it announces shutdowns, and lets those who ask hold them up for a while.
+//! A client for systemd-logind on the system D-Bus. logind announces shutdowns, and lets holders of inhibitor locks
+//! delay them.
 
 use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
+use xebec_node_host::files;
 use zbus::proxy::{Builder, CacheProperties, Proxy, SignalStream};
 use zbus::{Connection, OwnedFd};
 
-use super::Machine;
-use crate::files;
+use super::ShutdownInhibitor;
 
-/// For an answer, and for logind to read its configuration again.
-const PATIENCE: Duration = Duration::from_secs(5);
-const LOOK: Duration = Duration::from_millis(100);
-/// How long shutdowns may be held up is logind's to say; by default it is five seconds.
+/// Timeout for a response, and for logind to reload its configuration.
+const LOGIND_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The drop-in that raises logind's maximum shutdown delay, which is five seconds by default.
 pub(crate) const DROP_IN: &str = "/etc/systemd/logind.conf.d/99-xebec.conf";
-const HANG_UP: i32 = 1;
+const SIGHUP: i32 = 1;
 
-/// Shutdowns do not wait for this node's pods.
+/// An error that prevents delaying shutdowns for this node's pods.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogindError {
-    /// There is no D-Bus or no logind, or it refuses.
-    #[error("cannot {operation}: systemd-logind, on the system's D-Bus, is needed for that")]
+    /// D-Bus or logind is unavailable, or has rejected the request.
+    #[error("cannot {operation}: this requires systemd-logind on the system D-Bus")]
     Bus {
-        /// What was attempted.
+        /// The operation, as a verb phrase.
         operation: &'static str,
-        /// Why not.
         #[source]
         source: zbus::Error,
     },
-    /// It does not answer.
-    #[error("cannot {0}: systemd-logind does not answer")]
-    Silent(&'static str),
-    /// Its configuration cannot be written.
+    #[error("cannot {0}: systemd-logind is not responding")]
+    Timeout(&'static str),
+    /// logind's configuration cannot be written.
     #[error("cannot write {DROP_IN}")]
     Write(#[source] std::io::Error),
-    /// It lets nobody wait for so long.
-    #[error("systemd-logind lets shutdowns wait for {allowed:?} only, not for {wanted:?}: set InhibitDelayMaxSec")]
-    TooLong {
-        /// For how long they may wait.
-        allowed: Duration,
-        /// For how long they should.
-        wanted: Duration,
-    },
-    /// The connection has ended.
-    #[error("the connection to systemd-logind has ended")]
-    Gone,
+    /// logind's maximum delay is too short.
+    #[error(
+        "systemd-logind allows a shutdown delay of only {allowed:?}, but {required:?} is needed: set \
+         InhibitDelayMaxSec"
+    )]
+    DelayTooShort { allowed: Duration, required: Duration },
+    #[error("the connection to systemd-logind was closed")]
+    Disconnected,
 }
 
 /// The connection to logind.
@@ -55,7 +51,7 @@ pub(crate) struct Logind {
     announcements: SignalStream<'static>,
 }
 
-/// What logind is asked.
+/// A proxy for logind's Manager interface.
 struct Manager {
     bus: Connection,
     proxy: Proxy<'static>,
@@ -69,82 +65,86 @@ impl Logind {
                 .destination("org.freedesktop.login1")
                 .path("/org/freedesktop/login1")
                 .interface("org.freedesktop.login1.Manager")
-                // It changes without a word.
+                // The property changes without a notification.
                 .cache_properties(CacheProperties::No)
                 .build()
                 .await?;
             let announcements = proxy.receive_signal("PrepareForShutdown").await?;
             Ok::<_, zbus::Error>(Logind { manager: Manager { bus, proxy }, announcements })
         };
-        within("hear of shutdowns", connected).await
+        with_timeout("subscribe to shutdown notifications", connected).await
     }
 }
 
 impl Manager {
     async fn allowed(&self) -> Result<Duration, LogindError> {
         let micros = self.proxy.get_property::<u64>("InhibitDelayMaxUSec");
-        Ok(Duration::from_micros(within("ask how long shutdowns may wait", micros).await?))
+        Ok(Duration::from_micros(with_timeout("read the maximum shutdown delay", micros).await?))
     }
 
-    /// Lets shutdowns wait so long, if they may not yet.
-    async fn allow(&self, wanted: Duration) -> Result<(), LogindError> {
-        if self.allowed().await? >= wanted {
+    /// Raises the maximum shutdown delay to `required`, if it is lower.
+    async fn raise_max_delay(&self, required: Duration) -> Result<(), LogindError> {
+        if self.allowed().await? >= required {
             return Ok(());
         }
-        write_drop_in(Path::new(DROP_IN), wanted).map_err(LogindError::Write)?;
-        within("let shutdowns wait longer", self.reload()).await?;
-        let begun = tokio::time::Instant::now();
+        write_drop_in(Path::new(DROP_IN), required).map_err(LogindError::Write)?;
+        with_timeout("raise the maximum shutdown delay", self.reload()).await?;
+        let started = tokio::time::Instant::now();
         loop {
-            let allowed = self.allowed().await?;
-            if allowed >= wanted {
+            let current = self.allowed().await?;
+            if current >= required {
                 return Ok(());
             }
-            if begun.elapsed() > PATIENCE {
-                return Err(LogindError::TooLong { allowed, wanted });
+            if started.elapsed() > LOGIND_TIMEOUT {
+                return Err(LogindError::DelayTooShort { allowed: current, required });
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn reload(&self) -> zbus::Result<()> {
         let (service, path) = ("org.freedesktop.systemd1", "/org/freedesktop/systemd1");
         let systemd = Proxy::new(&self.bus, service, path, "org.freedesktop.systemd1.Manager").await?;
-        systemd.call::<_, _, ()>("KillUnit", &("systemd-logind.service", "all", HANG_UP)).await
+        systemd.call::<_, _, ()>("KillUnit", &("systemd-logind.service", "all", SIGHUP)).await
     }
 }
 
 #[async_trait]
-impl Machine for Logind {
-    async fn hold(&mut self, longest: Duration) -> Result<Box<dyn Send>, LogindError> {
-        self.manager.allow(longest).await?;
-        let why = ("shutdown", "xebec", "pods of this node are to end in time", "delay");
-        let lock: OwnedFd = within("hold shutdowns up", self.manager.proxy.call("Inhibit", &why)).await?;
+impl ShutdownInhibitor for Logind {
+    async fn inhibit(&mut self, max_delay: Duration) -> Result<Box<dyn Send>, LogindError> {
+        self.manager.raise_max_delay(max_delay).await?;
+        let arguments = ("shutdown", "xebec", "pods of this node are to end in time", "delay");
+        let lock: OwnedFd =
+            with_timeout("take a shutdown inhibitor lock", self.manager.proxy.call("Inhibit", &arguments)).await?;
         Ok(Box::new(lock))
     }
 
     async fn next(&mut self) -> Result<bool, LogindError> {
-        let message = self.announcements.next().await.ok_or(LogindError::Gone)?;
-        let operation = "understand systemd-logind";
+        let message = self.announcements.next().await.ok_or(LogindError::Disconnected)?;
+        let operation = "decode a shutdown notification";
         message.body().deserialize().map_err(|source| LogindError::Bus { operation, source })
     }
 }
 
-async fn within<T>(operation: &'static str, work: impl Future<Output = zbus::Result<T>>) -> Result<T, LogindError> {
-    match tokio::time::timeout(PATIENCE, work).await {
-        Err(_) => Err(LogindError::Silent(operation)),
+async fn with_timeout<T>(
+    operation: &'static str,
+    work: impl Future<Output = zbus::Result<T>>,
+) -> Result<T, LogindError> {
+    match tokio::time::timeout(LOGIND_TIMEOUT, work).await {
+        Err(_) => Err(LogindError::Timeout(operation)),
         Ok(done) => done.map_err(|source| LogindError::Bus { operation, source }),
     }
 }
 
-fn write_drop_in(path: &Path, longest: Duration) -> std::io::Result<()> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
+fn write_drop_in(path: &Path, max_delay: Duration) -> std::io::Result<()> {
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir)?;
     }
-    std::fs::write(path, format!("# Made by xebec agent.\n[Login]\nInhibitDelayMaxSec={}\n", longest.as_secs() + 1))
+    std::fs::write(path, format!("# Made by xebec agent.\n[Login]\nInhibitDelayMaxSec={}\n", max_delay.as_secs() + 1))
 }
 
-/// Takes back what was written down for logind. It reads that when it starts the next time.
-pub(crate) fn forget() -> std::io::Result<()> {
+/// Removes the drop-in. logind applies that when it next starts.
+pub(crate) fn remove_drop_in() -> std::io::Result<()> {
     files::remove(Path::new(DROP_IN))
 }
 
@@ -153,9 +153,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logind_is_told_whole_seconds() {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("logind.conf.d/99-xebec.conf");
+    fn drop_in_rounds_the_delay_up_to_whole_seconds() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("logind.conf.d/99-xebec.conf");
         write_drop_in(&path, Duration::from_millis(37_500)).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.ends_with("[Login]\nInhibitDelayMaxSec=38\n"), "{text}");

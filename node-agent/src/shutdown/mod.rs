@@ -1,121 +1,132 @@
-//! Ends pods in time when the machine shuts down.
+//! Graceful node shutdown: terminates pods before the machine powers off.
 //!
 //! ```text
-//! systemd-logind ──it begins──▶ the node is not ready, nor are its pods ──▶ pods end, the least important first ──▶ it goes on
-//!        ▲                                                                                                              │
-//!        └────────────── holds the shutdown up for as long as this agent keeps a lock ──────────────────────────────────┘
+//! systemd-logind ──shutdown starts──▶ node and pods become NotReady ──▶ pods stop, lowest priority first ──▶ shutdown continues
+//!        ▲                                                                                                          │
+//!        └──────────────── delays the shutdown while this agent holds an inhibitor lock ────────────────────────────┘
 //! ```
 //!
-//! That is for nodes with configured shutdown periods. On every node, and also without logind, the service manager stops the agent before
-//! the network; the daemon then calls [`Shutdown::before_exit`], which does the same. Without configured periods, pods are only suspended
-//! and run again after the reboot.
+//! That applies to nodes with configured shutdown periods. On every node, even without logind, the service manager
+//! stops the agent before the network; the daemon then calls [`Shutdown::before_exit`], which does the same. Without
+//! configured periods, pods are only suspended, and run again after the reboot.
 //!
-//! Which pods end when is decided in `plan/src/shutdown.rs`.
+//! The order and timing are decided in `xebec_node_plan::node::shutdown`.
 
 pub(crate) mod logind;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
+use logind::{Logind, LogindError};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use xebec_node_plan::pod::action::Desired;
-use xebec_node_plan::pod::event::Event;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::node::shutdown::ShutdownGroup;
+use xebec_node_plan::node::shutdown::ShutdownPeriods;
+use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::observed::{Observed, Preparation};
-use xebec_node_plan::shutdown::ShutdownGroup;
 use xebec_proto::causes::chain;
 
-use crate::node::Node;
 use crate::pods::{PodView, Pods};
-use logind::{Logind, LogindError};
 
-/// A pod that has used up its time may be asked to end only then. It is killed after 2 s, and gone within this unless the kernel holds it.
-const KILLED: Duration = Duration::from_secs(4);
-/// Until logind is looked for again.
-const RETRY: Duration = Duration::from_secs(60);
+/// Extra wait after a shutdown period. A pod may be signalled only at the end of its period; it is killed 2 s later,
+/// and is gone within this time unless it is stuck in the kernel.
+const KILL_TIMEOUT: Duration = Duration::from_secs(4);
+/// Delay before reconnecting to logind.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Who shuts the machine down.
+/// The source of shutdown notifications and inhibitor locks.
 #[async_trait]
-pub(crate) trait Machine: Send {
-    /// Keeps the lock by which a shutdown waits so long. It ends with what is returned.
-    async fn hold(&mut self, longest: Duration) -> Result<Box<dyn Send>, LogindError>;
+pub(crate) trait ShutdownInhibitor: Send {
+    /// Takes an inhibitor lock that delays a shutdown for up to `max_delay`. Dropping the result releases it.
+    async fn inhibit(&mut self, max_delay: Duration) -> Result<Box<dyn Send>, LogindError>;
 
-    /// Waits until a shutdown begins (true), or is called off. Fails when nothing will be heard any more.
+    /// Waits until a shutdown starts (true) or is cancelled (false). Fails once no more notifications can arrive.
     async fn next(&mut self) -> Result<bool, LogindError>;
 }
 
-/// What a shutdown waits for beside the pods.
+/// Delays during a shutdown, in addition to the pods' periods.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pauses {
-    /// For the masters to hear that pods are not ready, and for all nodes to send nothing to them any more.
+pub(crate) struct ShutdownDelays {
+    /// Time for the masters to learn that the pods are not ready, and for all nodes to stop sending traffic to them.
     pub(crate) endpoints: Duration,
-    /// For the masters to hear how pods have ended.
-    pub(crate) told: Duration,
+    /// Time for the masters to receive the pods' final status.
+    pub(crate) final_status: Duration,
 }
 
-impl Default for Pauses {
-    fn default() -> Pauses {
-        Pauses { endpoints: Duration::from_secs(2), told: Duration::from_secs(1) }
+impl Default for ShutdownDelays {
+    fn default() -> ShutdownDelays {
+        ShutdownDelays { endpoints: Duration::from_secs(2), final_status: Duration::from_secs(1) }
     }
 }
 
-/// Ends this node's pods.
+/// Terminates this node's pods on shutdown.
 #[derive(Clone)]
 pub(crate) struct Shutdown {
-    node: Arc<Node>,
+    periods: ShutdownPeriods,
+    /// Whether the machine is shutting down.
+    shutting_down: watch::Sender<bool>,
     pods: Pods,
-    pauses: Pauses,
+    delays: ShutdownDelays,
 }
 
 impl Shutdown {
-    pub(crate) fn new(node: Arc<Node>, pods: Pods, pauses: Pauses) -> Shutdown {
-        Shutdown { node, pods, pauses }
+    pub(crate) fn new(
+        periods: ShutdownPeriods,
+        shutting_down: watch::Sender<bool>,
+        pods: Pods,
+        delays: ShutdownDelays,
+    ) -> Shutdown {
+        Shutdown { periods, shutting_down, pods, delays }
     }
 
-    /// Listens until the agent stops; returns at once if shutdowns are not to wait.
+    /// Listens for shutdowns until the agent stops; returns at once if no shutdown periods are configured.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        if !self.node.config.shutdown_periods.whole().is_zero() {
+        if !self.periods.total().is_zero() {
             stop.run_until_cancelled(self.listen()).await;
         }
     }
 
     async fn listen(&self) {
-        let mut said = String::new();
+        let mut last_error = String::new();
         loop {
             let lost = match Logind::connect().await {
-                Ok(mut logind) => self.follow(&mut logind).await,
+                Ok(mut logind) => self.handle_shutdowns(&mut logind).await,
                 Err(error) => error,
             };
-            let why = chain(&lost);
-            if why != said {
-                tracing::warn!(error = why, "without logind, pods are ended only when a shutdown stops this service");
+            let reason = chain(&lost);
+            if reason != last_error {
+                tracing::warn!(
+                    error = reason,
+                    "logind is unavailable; pods are only terminated when a shutdown stops this service"
+                );
             }
-            said = why;
-            tokio::time::sleep(RETRY).await;
+            last_error = reason;
+            tokio::time::sleep(RECONNECT_INTERVAL).await;
         }
     }
 
-    /// Ends pods at each shutdown, until nothing is heard any more.
-    pub(crate) async fn follow(&self, machine: &mut dyn Machine) -> LogindError {
-        let Pauses { endpoints, told } = self.pauses;
-        let periods = &self.node.config.shutdown_periods;
-        let longest = periods.whole() + endpoints + KILLED * periods.count() + told;
-        let mut lock = match machine.hold(longest).await {
+    /// Terminates the pods on each shutdown, until the connection to logind fails.
+    pub(crate) async fn handle_shutdowns(&self, inhibitor: &mut dyn ShutdownInhibitor) -> LogindError {
+        let ShutdownDelays { endpoints, final_status } = self.delays;
+        let periods = &self.periods;
+        let max_delay = periods.total() + endpoints + KILL_TIMEOUT * periods.count() + final_status;
+        let mut lock = match inhibitor.inhibit(max_delay).await {
             Ok(lock) => Some(lock),
             Err(error) => return error,
         };
-        tracing::info!("pods are ended in time when this machine shuts down");
+        tracing::info!("graceful node shutdown is enabled");
         loop {
-            match machine.next().await {
+            match inhibitor.next().await {
                 Ok(true) => {
-                    self.end_pods().await;
+                    self.terminate_pods().await;
                     drop(lock.take());
                 }
                 Ok(false) => {
-                    tracing::info!("the shutdown was called off");
-                    self.node.shutting_down.send_replace(false);
-                    lock = match machine.hold(longest).await {
+                    tracing::info!("node shutdown was cancelled");
+                    self.shutting_down.send_replace(false);
+                    lock = match inhibitor.inhibit(max_delay).await {
                         Ok(lock) => Some(lock),
                         Err(error) => return error,
                     };
@@ -125,40 +136,40 @@ impl Shutdown {
         }
     }
 
-    /// Stops the pods because the agent is about to exit with its machine. Does nothing if the configured periods are zero, or if logind
-    /// has announced the shutdown and the pods have ended.
+    /// Stops the pods because the agent is about to exit with its machine. Does nothing if the configured periods are
+    /// zero, or if logind has announced the shutdown and the pods have stopped.
     pub(crate) async fn before_exit(&self) {
-        let periods = &self.node.config.shutdown_periods;
-        let is_off = periods.whole().is_zero() && periods.fallback().is_none();
-        let is_announced = *self.node.shutting_down.borrow();
+        let periods = &self.periods;
+        let is_off = periods.total().is_zero() && periods.fallback().is_none();
+        let is_announced = *self.shutting_down.borrow();
         let is_done = is_announced && !self.pods.views().iter().any(|view| view.observed.borrow().any_running());
         if !is_off && !is_done {
-            self.end_pods().await;
+            self.terminate_pods().await;
         }
     }
 
-    async fn end_pods(&self) {
-        let configured = &self.node.config.shutdown_periods;
-        let (periods, order): (_, fn(Duration) -> Event) = match configured.fallback() {
-            Some(periods) => (periods, Event::NodeSuspends),
-            None => (configured.clone(), Event::NodeShutdown),
+    async fn terminate_pods(&self) {
+        let configured = &self.periods;
+        let (periods, event): (_, fn(Duration) -> PodEvent) = match configured.fallback() {
+            Some(periods) => (periods, PodEvent::NodeSuspends),
+            None => (configured.clone(), PodEvent::NodeShutdown),
         };
-        tracing::info!("this machine shuts down: its pods end");
-        self.node.shutting_down.send_replace(true);
+        tracing::info!("node is shutting down; terminating pods");
+        self.shutting_down.send_replace(true);
         let desired: Vec<_> = self.pods.views().iter().map(|view| view.desired.borrow().clone()).collect();
-        desired.iter().for_each(|pod| self.pods.order(&uid(pod), Event::NodeLeaves));
-        tokio::time::sleep(self.pauses.endpoints).await;
+        desired.iter().for_each(|pod| self.pods.send_node_event(&uid(pod), PodEvent::NodeLeaves));
+        tokio::time::sleep(self.delays.endpoints).await;
         for group in periods.groups(desired.iter().map(|pod| (uid(pod), pod.spec()))) {
-            self.end(group, order).await;
+            self.terminate_group(group, event).await;
         }
-        tokio::time::sleep(self.pauses.told).await;
+        tokio::time::sleep(self.delays.final_status).await;
     }
 
-    async fn end(&self, ShutdownGroup { pods, period }: ShutdownGroup, order: fn(Duration) -> Event) {
-        pods.iter().for_each(|uid| self.pods.order(uid, order(period)));
-        let ended = join_all(pods.iter().filter_map(|uid| self.pods.view(uid)).map(ended));
-        if tokio::time::timeout(period + KILLED, ended).await.is_err() {
-            tracing::warn!("some pods have not ended in time");
+    async fn terminate_group(&self, ShutdownGroup { pods, period }: ShutdownGroup, event: fn(Duration) -> PodEvent) {
+        pods.iter().for_each(|uid| self.pods.send_node_event(uid, event(period)));
+        let all_stopped = join_all(pods.iter().filter_map(|uid| self.pods.view(uid)).map(wait_until_stopped));
+        if tokio::time::timeout(period + KILL_TIMEOUT, all_stopped).await.is_err() {
+            tracing::warn!("some pods did not terminate within their shutdown period");
         }
     }
 }
@@ -167,13 +178,13 @@ fn uid(desired: &Desired) -> String {
     desired.pod.metadata.uid.clone().unwrap_or_default()
 }
 
-/// Waits until none of the pod's containers runs, and it is to start no more.
-async fn ended(view: PodView) {
+/// Waits until none of the pod's containers is running, and no more will start.
+async fn wait_until_stopped(view: PodView) {
     let mut observed = view.observed;
-    let has_ended = |observed: &Observed| {
-        let is_over = observed.departure().is_some() || observed.sandbox == Preparation::Absent;
+    let has_stopped = |observed: &Observed| {
+        let is_over = observed.termination_reason().is_some() || observed.sandbox == Preparation::Absent;
         (is_over || observed.suspension_due.is_some()) && !observed.any_running()
     };
-    // An error says that the pod is forgotten.
-    drop(observed.wait_for(has_ended).await);
+    // An error means that the pod has been removed.
+    drop(observed.wait_for(has_stopped).await);
 }

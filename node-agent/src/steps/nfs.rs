@@ -1,34 +1,34 @@
-//! The pod's volumes on NFS servers: mounted before its containers start, and unmounted after all else.
+//! The pod's NFS volumes: mounted before its containers start, and unmounted last.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Container;
-use xebec_node_plan::env_file::sources;
-use xebec_node_plan::volumes::{VolumeLocation, claim, location};
+use xebec_node_plan::container::env_file::sources;
+use xebec_node_plan::storage::volumes::{VolumeLocation, claim, location};
 
 use super::PodContext;
 use crate::volumes::VolumeError;
 use crate::volumes::nfs::{self, NfsError};
 
-/// Mounts those that are not.
+/// Mounts the NFS volumes that are not mounted yet.
 pub async fn mount(pod: &PodContext) -> Result<(), VolumeError> {
     let desired = &pod.desired;
-    let wanted = desired.spec().volumes.iter().flatten().filter_map(|volume| {
+    let source = desired.spec().volumes.iter().flatten().filter_map(|volume| {
         let location = location(&desired.pod, volume, &desired.references);
-        if let Some(Ok(VolumeLocation::Nfs(wanted))) = location { Some((volume.name.as_str(), wanted)) } else { None }
+        if let Some(Ok(VolumeLocation::Nfs(source))) = location { Some((volume.name.as_str(), source)) } else { None }
     });
-    let mounts = wanted.map(|(name, wanted)| async move {
-        let mounted = nfs::mount(&wanted, &directory(pod).join(name), &pod.volumes().join(name)).await;
-        mounted.map_err(of_volume(name))
+    let mounts = source.map(|(name, source)| async move {
+        let mounted = nfs::mount(&source, &directory(pod).join(name), &pod.volumes().join(name)).await;
+        mounted.map_err(volume_error(name))
     });
     join_all(mounts).await.into_iter().collect()
 }
 
-/// Where they are mounted.
+/// Returns the mount points of the pod's NFS volumes.
 pub(crate) fn mount_points(pod: &PodContext) -> Vec<PathBuf> {
-    // By the links, which need no word from the masters.
+    // Uses the symlinks, which do not depend on data from the masters.
     let names = pod
         .desired
         .spec()
@@ -40,20 +40,21 @@ pub(crate) fn mount_points(pod: &PodContext) -> Vec<PathBuf> {
     targets.filter(|target| target.starts_with(directory(pod))).collect()
 }
 
-/// Whether the servers of the container's volumes answer. A runtime that waits for one keeps others from being served.
+/// Checks that the servers of the container's NFS volumes respond. A runtime that blocks on one cannot serve other
+/// containers.
 pub async fn check(pod: &PodContext, container: &Container) -> Result<(), VolumeError> {
     if !directory(pod).exists() {
         return Ok(());
     }
     let mounted = container.volume_mounts.iter().flatten().map(|mount| mount.name.as_str());
     let names: BTreeSet<&str> = mounted.chain(sources(container).map(|file| file.volume_name.as_str())).collect();
-    let looks = names
+    let checks = names
         .into_iter()
-        .map(|name| async move { nfs::check(&directory(pod).join(name)).await.map_err(of_volume(name)) });
-    join_all(looks).await.into_iter().collect()
+        .map(|name| async move { nfs::check(&directory(pod).join(name)).await.map_err(volume_error(name)) });
+    join_all(checks).await.into_iter().collect()
 }
 
-/// Unmounts them. No container has them any more.
+/// Unmounts the pod's NFS volumes, once no container uses them.
 pub async fn unmount(pod: &PodContext) -> Result<(), NfsError> {
     nfs::unmount(&directory(pod)).await
 }
@@ -62,7 +63,7 @@ fn directory(pod: &PodContext) -> PathBuf {
     pod.node.layout.nfs().join(pod.uid())
 }
 
-fn of_volume(name: &str) -> impl FnOnce(NfsError) -> VolumeError {
+fn volume_error(name: &str) -> impl FnOnce(NfsError) -> VolumeError {
     let volume = name.to_owned();
     move |source| VolumeError::Nfs { volume, source }
 }

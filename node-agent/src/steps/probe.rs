@@ -1,40 +1,41 @@
-//! Tries a probe of a container, or runs one of its hooks.
+//! Runs a container's probe or lifecycle hook.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::LifecycleHandler;
-use xebec_node_plan::moment::Moment;
-use xebec_node_plan::pod::event::{ContainerEvent, Event, container_of};
-use xebec_node_plan::probe::ProbeKind;
+use xebec_node_host::clock::now;
+use xebec_node_plan::container::probe::ProbeKind;
+use xebec_node_plan::pod::event::{ContainerEvent, PodEvent};
+use xebec_node_plan::pod_spec::lookup::container_of;
+use xebec_node_plan::unix_millis::UnixMillis;
 use xebec_proto::causes::chain;
 
 use super::{PodContext, exit};
 use crate::containerd::RuntimeError;
-use crate::node::now;
-use crate::probes::{ProbeError, Target, attempt, hook};
+use crate::probes::{ProbeError, ProbeTarget, run_hook, run_probe};
 
 /// A `postStart` hook may take as long as its container runs.
-const POST_START: Duration = Duration::MAX;
+const POST_START_TIMEOUT: Duration = Duration::MAX;
 
-/// Tries a probe once.
-pub async fn probe(pod: PodContext, container: String, id: String, kind: ProbeKind) -> Event {
+/// Runs a probe once.
+pub async fn probe(pod: PodContext, container: String, id: String, kind: ProbeKind) -> PodEvent {
     let target = target(&pod, &container, id);
-    let wanted = target.as_ref().and_then(|target| kind.of(&target.container).map(|probe| (target, probe)));
-    let event = match wanted {
+    let configured = target.as_ref().and_then(|target| kind.of(&target.container).map(|probe| (target, probe)));
+    let event = match configured {
         None => ContainerEvent::ProbeDone(kind, false),
         Some((target, probe)) => {
-            let outcome = attempt(target, probe).await;
-            if let Some((reason, message)) = told(kind, &outcome) {
-                pod.node.warning(&pod.desired.pod, reason, &message);
+            let outcome = run_probe(target, probe).await;
+            if let Some((reason, message)) = probe_event(kind, &outcome) {
+                pod.node.warning_event(&pod.desired.pod, reason, &message);
             }
             result(kind, &outcome)
         }
     };
-    Event::Container(container, event)
+    PodEvent::Container(container, event)
 }
 
-/// A runtime that is away is no fault of the container, which runs on.
+/// An unavailable runtime does not count as a failure of the container, which keeps running.
 fn result(kind: ProbeKind, outcome: &Result<Option<String>, ProbeError>) -> ContainerEvent {
     match outcome {
         Err(ProbeError::Lost | ProbeError::Runtime(RuntimeError::Unavailable { .. })) => {
@@ -44,9 +45,9 @@ fn result(kind: ProbeKind, outcome: &Result<Option<String>, ProbeError>) -> Cont
     }
 }
 
-/// What people hear of an attempt, if anything: a word and a sentence.
-fn told(kind: ProbeKind, outcome: &Result<Option<String>, ProbeError>) -> Option<(&'static str, String)> {
-    let kind = kind.word();
+/// Returns the reason and message of the event for a probe result, if it needs one.
+fn probe_event(kind: ProbeKind, outcome: &Result<Option<String>, ProbeError>) -> Option<(&'static str, String)> {
+    let kind = kind.as_str();
     match outcome {
         Ok(None) => None,
         Ok(Some(warning)) => Some(("ProbeWarning", format!("{kind} probe warning: {warning}"))),
@@ -54,46 +55,46 @@ fn told(kind: ProbeKind, outcome: &Result<Option<String>, ProbeError>) -> Option
     }
 }
 
-/// Runs the `postStart` hook until it or its container ends.
-pub async fn post_start(pod: PodContext, container: String, id: String) -> Event {
+/// Runs the `postStart` hook until it finishes or its container exits.
+pub async fn post_start(pod: PodContext, container: String, id: String) -> PodEvent {
     let target = target(&pod, &container, id.clone());
-    let handler = |target: &Target| target.container.lifecycle.as_ref().and_then(|hooks| hooks.post_start.clone());
+    let handler = |target: &ProbeTarget| target.container.lifecycle.as_ref().and_then(|hooks| hooks.post_start.clone());
     let success = tokio::select! {
         biased;
-        success = run(&pod, target, handler, POST_START, "FailedPostStartHook") => success,
-        _ = exit::end(&pod, &id) => false,
+        success = run(&pod, target, handler, POST_START_TIMEOUT, "FailedPostStartHook") => success,
+        _ = exit::wait_for_exit(&pod, &id) => false,
     };
-    Event::Container(container, ContainerEvent::PostStartDone(id, success))
+    PodEvent::Container(container, ContainerEvent::PostStartDone(id, success))
 }
 
-/// Runs the `preStop` hook until it ends or the deadline comes.
-pub async fn pre_stop(pod: PodContext, container: String, id: String, deadline: Moment) -> Event {
+/// Runs the `preStop` hook until it finishes or the deadline passes.
+pub async fn pre_stop(pod: PodContext, container: String, id: String, deadline: UnixMillis) -> PodEvent {
     let target = target(&pod, &container, id);
-    let handler = |target: &Target| target.container.lifecycle.as_ref().and_then(|hooks| hooks.pre_stop.clone());
+    let handler = |target: &ProbeTarget| target.container.lifecycle.as_ref().and_then(|hooks| hooks.pre_stop.clone());
     run(&pod, target, handler, deadline.since(now()), "FailedPreStopHook").await;
-    Event::Container(container, ContainerEvent::PreStopDone)
+    PodEvent::Container(container, ContainerEvent::PreStopDone)
 }
 
 async fn run(
     pod: &PodContext,
-    target: Option<Target>,
-    handler: impl Fn(&Target) -> Option<LifecycleHandler>,
+    target: Option<ProbeTarget>,
+    handler: impl Fn(&ProbeTarget) -> Option<LifecycleHandler>,
     timeout: Duration,
     reason: &str,
 ) -> bool {
     let Some(target) = target else { return false };
     let Some(handler) = handler(&target) else { return true };
-    match hook(&target, &handler, timeout).await {
+    match run_hook(&target, &handler, timeout).await {
         Ok(()) => true,
         Err(error) => {
-            pod.node.warning(&pod.desired.pod, reason, &chain(&error));
+            pod.node.warning_event(&pod.desired.pod, reason, &chain(&error));
             false
         }
     }
 }
 
-fn target(pod: &PodContext, container: &str, id: String) -> Option<Target> {
-    Some(Target {
+fn target(pod: &PodContext, container: &str, id: String) -> Option<ProbeTarget> {
+    Some(ProbeTarget {
         runtime: pod.node.runtime.clone(),
         id,
         container: container_of(pod.desired.spec(), container)?.into_owned(),
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_that_ran_when_the_runtime_went_away_says_nothing_of_the_container() {
+    fn exec_probe_interrupted_by_a_runtime_outage_is_not_a_failure() {
         let result = |error| result(ProbeKind::Liveness, &Err(error));
         assert_eq!(result(ProbeError::Lost), ContainerEvent::ProbeMissed(ProbeKind::Liveness));
         let failed = ProbeError::Command { code: 255, output: String::new() };
@@ -114,10 +115,10 @@ mod tests {
     }
 
     #[test]
-    fn people_hear_of_probes_that_fail_or_warn() {
+    fn failed_and_warning_probes_emit_events() {
         let check = |outcome, expect: Option<(&'static str, &str)>| {
             let expect = expect.map(|(reason, message)| (reason, message.to_owned()));
-            assert_eq!(told(ProbeKind::Liveness, &outcome), expect);
+            assert_eq!(probe_event(ProbeKind::Liveness, &outcome), expect);
         };
         check(Ok(None), None);
         check(Ok(Some("it was odd".into())), Some(("ProbeWarning", "Liveness probe warning: it was odd")));

@@ -1,61 +1,54 @@
-//! Takes a pod down whose containers have ended: containers, network, cgroups, namespaces, volumes, and what servers and drivers have in
-//! hand. In this order, for each holds the next. Everything may be gone already.
+//! Tears down a pod whose containers have exited: containers, network, cgroups, namespaces, volumes, and NFS and driver
+//! resources. The order matters, because each holds the next. Any of them may already be gone.
 
 use std::path::PathBuf;
 
+use xebec_node_network::NetworkError;
 use xebec_node_plan::pod::observed::{ContainerPhase, Observed};
 
 use super::start::container_id;
 use super::{PodContext, device_claims, image_volumes, nfs};
+pub use crate::compat::deprecated_steps_release_aliases::*;
 use crate::containerd::RuntimeError;
-use crate::csi::CsiError;
-use crate::device_claims::DeviceClaimError;
-use crate::network::NetworkError;
-use crate::removal::remove_tree;
+use crate::linux::removal::remove_tree;
+use crate::resources::device_claims::DeviceClaimError;
 use crate::sandbox::{SandboxError, unpin};
+use crate::volumes::csi::CsiError;
 use crate::volumes::nfs::NfsError;
 use crate::volumes::{self, VolumeError};
 
-/// Something of a pod cannot be taken down; it is tried again.
+/// An error tearing down a pod; the teardown is retried.
 #[derive(Debug, thiserror::Error)]
 pub enum ReleaseError {
-    /// A container.
     #[error(transparent)]
     Container(#[from] RuntimeError),
-    /// The network.
-    #[error("cannot take the pod off the network")]
+    #[error("cannot detach the pod from the network")]
     Network(#[from] NetworkError),
-    /// The namespaces.
     #[error(transparent)]
     Sandbox(#[from] SandboxError),
-    /// The volumes.
     #[error(transparent)]
     Volume(#[from] VolumeError),
-    /// What a storage driver has in hand.
+    /// A CSI driver failed to release a volume.
     #[error(transparent)]
     Storage(#[from] CsiError),
-    /// What a driver of devices has in hand.
+    /// A DRA driver failed to unprepare a device.
     #[error(transparent)]
     Devices(#[from] DeviceClaimError),
-    /// Volumes on NFS servers.
-    #[error("cannot unmount volumes of NFS servers")]
+    #[error("cannot unmount NFS volumes")]
     Nfs(#[from] NfsError),
-    /// A directory.
     #[error("cannot remove {path}")]
     Remove {
-        /// Which one.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: std::io::Error,
     },
 }
 
-/// Takes down what runs or is held; logs and records stay.
+/// Releases everything that the pod runs or holds. Its logs and saved state remain.
 pub async fn release(pod: &PodContext, observed: &Observed) -> Result<(), ReleaseError> {
-    // The pod's init is first by name, and goes last: a runtime's sandbox ends with it.
+    // The pod's init sorts first by name, and is deleted last: a runtime's sandbox ends with it.
     for (name, record) in observed.containers.iter().rev() {
-        // An instance that could not be recorded as started has the number after the last.
+        // An instance that could not be recorded as started has the next number after the last.
         let newest = record.starts.saturating_sub(u32::from(!matches!(record.phase, ContainerPhase::Waiting(_))));
         for attempt in newest.saturating_sub(1)..=newest {
             pod.node.runtime.delete(&container_id(pod.uid(), name, attempt)).await?;
@@ -63,35 +56,35 @@ pub async fn release(pod: &PodContext, observed: &Observed) -> Result<(), Releas
     }
     pod.node.network.detach(pod.uid()).await?;
     pod.node.cgroups.remove_pod(pod.uid());
-    pod.node.share_out();
+    pod.node.update_cgroup_shares();
     pod.node.devices.release(pod.uid());
     let worker = pod.clone();
-    let taken_down = tokio::task::spawn_blocking(move || take_down(&worker)).await;
-    taken_down.expect("taking down does not panic, and is not cancelled")?;
+    let result = tokio::task::spawn_blocking(move || release_host_resources(&worker)).await;
+    result.expect("the teardown task neither panics nor is cancelled")?;
     image_volumes::release(pod).await?;
     nfs::unmount(pod).await?;
-    // A driver that is long in answering keeps no other's volumes or devices.
+    // Concurrently, so that a slow driver does not block another's volumes or devices.
     let (volumes, devices) = tokio::join!(pod.node.csi.unmount(pod.uid()), device_claims::unprepare(pod));
-    volumes.inspect_err(|error| pod.node.warning(&pod.desired.pod, "FailedUnmount", &error.to_string()))?;
+    volumes.inspect_err(|error| pod.node.warning_event(&pod.desired.pod, "FailedUnmount", &error.to_string()))?;
     Ok(devices?)
 }
 
-fn take_down(pod: &PodContext) -> Result<(), ReleaseError> {
+fn release_host_resources(pod: &PodContext) -> Result<(), ReleaseError> {
     pod.node.cpus.release(pod.uid());
     pod.node.numa.release(pod.uid());
     unpin(&pod.namespaces())?;
-    volumes::take_down(&pod.volumes())?;
+    volumes::tear_down(&pod.volumes())?;
     for directory in [pod.volumes(), pod.directory().join("fifo"), pod.directory().join("etc")] {
         remove(directory)?;
     }
     Ok(())
 }
 
-/// Removes all that is kept of a pod, its logs included. Blocking.
-pub fn forget(pod: &PodContext) -> Result<(), ReleaseError> {
+/// Removes all of a pod's files, including its logs. Blocking.
+pub fn remove_files(pod: &PodContext) -> Result<(), ReleaseError> {
     remove(pod.directory())?;
     let path = pod.node.layout.logs();
-    pod.node.logs.forget_pod(&pod.desired.pod).map_err(|source| ReleaseError::Remove { path, source })
+    pod.node.logs.remove_pod(&pod.desired.pod).map_err(|source| ReleaseError::Remove { path, source })
 }
 
 fn remove(path: PathBuf) -> Result<(), ReleaseError> {

@@ -1,16 +1,16 @@
 //! Sends a signal to a container.
 
 use k8s_openapi::api::core::v1::Container;
-use xebec_node_plan::image::normalize;
+use xebec_node_plan::container::process::stop_signal;
+use xebec_node_plan::images::normalize;
 use xebec_node_plan::pod::action::{Signal, StopCause};
-use xebec_node_plan::process::stop_signal;
 
 use super::PodContext;
 use crate::containerd::RuntimeError;
 
 const SIGKILL: u32 = 9;
 
-/// Sends it; a container that is gone is stopped enough.
+/// Sends the signal. A container that no longer exists counts as stopped.
 pub async fn signal(
     pod: &PodContext,
     container: &Container,
@@ -23,12 +23,12 @@ pub async fn signal(
         Signal::Terminate => {
             let message = match cause {
                 StopCause::Unhealthy(kind) => {
-                    let kind = kind.word().to_lowercase();
+                    let kind = kind.as_str().to_lowercase();
                     format!("Container {} failed {kind} probe, will be restarted", container.name)
                 }
                 _ => format!("Stopping container {}", container.name),
             };
-            pod.node.normal(&pod.desired.pod, "Killing", &message);
+            pod.node.normal_event(&pod.desired.pod, "Killing", &message);
             terminating_signal(pod, container).await
         }
     };

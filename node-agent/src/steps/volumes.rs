@@ -1,39 +1,40 @@
-//! Makes the pod's volumes, by storage drivers where these are to do it, and keeps them current.
+//! Sets up the pod's volumes, through CSI drivers where needed, and keeps their contents up to date.
 
 use std::sync::Arc;
 
-use xebec_node_plan::pod::action::Desired;
-use xebec_node_plan::pod::event::{Event, Problem};
-use xebec_node_plan::tokens::{TokenKey, Tokens};
+use xebec_node_client::{GrantedToken, PodTokenRequest, TokenError};
+use xebec_node_host::clock::now;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::desired::tokens::{TokenKey, Tokens};
+use xebec_node_plan::pod::event::{PodEvent, Problem};
 
 use super::{PodContext, nfs};
-use crate::csi::VolumeSelection;
-use crate::link::{GrantedToken, TokenAsked, TokenError};
-use crate::node::now;
+pub use crate::compat::deprecated_steps_volumes_aliases::*;
+use crate::volumes::csi::VolumeSelection;
 use crate::volumes::{self, VolumeError, VolumeRoots};
 
-/// What has come of asking storage drivers for some of the pod's volumes.
+/// The result of mounting some of the pod's CSI volumes.
 pub struct MountOutcome {
-    /// For which.
+    /// The volumes that were selected.
     pub wanted: VolumeSelection,
-    /// Whether they are there, or drivers are to be asked again at once; or which one cannot be had.
+    /// `true` if they are mounted, `false` if the drivers must be called again at once, or the error of a volume.
     pub outcome: Result<bool, VolumeError>,
 }
 
-/// Asks storage drivers for the pod's volumes. That may take minutes.
-pub async fn mount(pod: PodContext, tokens: Tokens, wanted: VolumeSelection) -> MountOutcome {
+/// Mounts the pod's CSI volumes, which can take minutes.
+pub async fn mount(pod: PodContext, tokens: Tokens, selection: VolumeSelection) -> MountOutcome {
     let pod = with_tokens(&pod, &tokens);
-    MountOutcome { wanted, outcome: pod.node.csi.mount(&pod.desired, wanted).await }
+    MountOutcome { wanted: selection, outcome: pod.node.csi.mount(&pod.desired, selection).await }
 }
 
-/// Tells people of a volume that is not there.
-pub fn failed(pod: &PodContext, error: &VolumeError) -> Event {
-    pod.node.warning(&pod.desired.pod, "FailedMount", &error.to_string());
-    Event::VolumesFailed(Problem { reason: "FailedMount".to_owned(), message: error.to_string() })
+/// Emits a FailedMount event, and returns the matching pod event.
+pub fn failed(pod: &PodContext, error: &VolumeError) -> PodEvent {
+    pod.node.warning_event(&pod.desired.pod, "FailedMount", &error.to_string());
+    PodEvent::VolumesFailed(Problem { reason: "FailedMount".to_owned(), message: error.to_string() })
 }
 
-/// Makes all volumes, once storage drivers have done their part. `tokens` are those that the pod has.
-pub async fn prepare(pod: &PodContext, tokens: &Tokens) -> Event {
+/// Sets up all volumes, after the CSI volumes are mounted. `tokens` are the pod's current tokens.
+pub async fn prepare(pod: &PodContext, tokens: &Tokens) -> PodEvent {
     let worker = with_tokens(pod, tokens);
     let prepared = blocking(move || {
         let directory = worker.volumes();
@@ -43,52 +44,52 @@ pub async fn prepare(pod: &PodContext, tokens: &Tokens) -> Event {
             path: directory.clone(),
             source,
         })?;
-        let kept = worker.node.layout.kept();
-        let roots = VolumeRoots { kept: &kept, drivers: worker.node.csi.directories(), uid: worker.uid() };
-        volumes::prepare(&directory, &roots, &worker.desired, &worker.surroundings())
+        let volumes_dir = worker.node.layout.local_volumes();
+        let roots = VolumeRoots { kept: &volumes_dir, drivers: worker.node.csi.directories(), uid: worker.uid() };
+        volumes::prepare(&directory, &roots, &worker.desired, &worker.downward_api_context())
     });
     match nfs::mount(pod).await.and(prepared.await) {
-        Ok(()) => Event::VolumesReady,
+        Ok(()) => PodEvent::VolumesReady,
         Err(error) => failed(pod, &error),
     }
 }
 
-/// A token that was asked for.
-pub type Answer = (TokenKey, Result<GrantedToken, TokenError>);
+/// The result of a token request.
+pub type TokenResult = (TokenKey, Result<GrantedToken, TokenError>);
 
-/// Asks for these tokens of the pod's volumes, one after the other.
-pub async fn ask_for(pod: PodContext, keys: Vec<TokenKey>) -> Vec<Answer> {
-    let mut answers = Vec::new();
+/// Requests these tokens for the pod's volumes, one at a time.
+pub async fn request_tokens(pod: PodContext, keys: Vec<TokenKey>) -> Vec<TokenResult> {
+    let mut results = Vec::new();
     for key in keys {
-        let answer = ask(&pod, &key).await;
-        answers.push((key, answer));
+        let result = request_token(&pod, &key).await;
+        results.push((key, result));
     }
-    answers
+    results
 }
 
-/// Keeps what was granted. Whether there is a new token; one that could not be had is told of, left as it was, and not asked for again
-/// at once.
-pub fn take_tokens(pod: &PodContext, tokens: &mut Tokens, answers: Vec<Answer>) -> bool {
-    let mut news = false;
-    for (key, answer) in answers {
-        match answer {
+/// Stores the granted tokens, and returns whether there is a new one. A failed request is reported in an event, leaves
+/// the old token in place, and is retried after a delay.
+pub fn store_tokens(pod: &PodContext, tokens: &mut Tokens, results: Vec<TokenResult>) -> bool {
+    let mut has_new_token = false;
+    for (key, result) in results {
+        match result {
             Ok(GrantedToken { token, life }) => {
                 tokens.put(key, token, life, now());
-                news = true;
+                has_new_token = true;
             }
             Err(error) => {
-                let message = format!("no token of the service account: {error}");
-                pod.node.warning(&pod.desired.pod, "FailedToken", &message);
-                tokens.refused(key, now());
+                let message = format!("failed to get a service account token: {error}");
+                pod.node.warning_event(&pod.desired.pod, "FailedToken", &message);
+                tokens.record_failure(key, now());
             }
         }
     }
-    news
+    has_new_token
 }
 
-async fn ask(pod: &PodContext, key: &TokenKey) -> Result<GrantedToken, TokenError> {
+async fn request_token(pod: &PodContext, key: &TokenKey) -> Result<GrantedToken, TokenError> {
     let account = pod.desired.spec().service_account_name.as_deref().unwrap_or("default");
-    let asked = TokenAsked {
+    let request = PodTokenRequest {
         namespace: pod.namespace(),
         account,
         pod: pod.name(),
@@ -96,26 +97,26 @@ async fn ask(pod: &PodContext, key: &TokenKey) -> Result<GrantedToken, TokenErro
         audience: &key.audience,
         seconds: key.seconds,
     };
-    pod.node.tokens.token(&asked).await
+    pod.node.tokens.token(&request).await
 }
 
-/// The pod with the tokens that its volumes show.
+/// Returns the pod with the tokens for its volumes.
 pub(crate) fn with_tokens(pod: &PodContext, tokens: &Tokens) -> PodContext {
     let desired = &pod.desired;
     let references = desired.references.with_tokens(tokens.clone());
     PodContext { desired: Arc::new(Desired { references, ..Desired::clone(desired) }), ..pod.clone() }
 }
 
-/// Renews what volumes show of ConfigMaps, Secrets and tokens.
+/// Updates the contents of ConfigMap, Secret and token volumes.
 pub async fn refresh(pod: &PodContext, tokens: &Tokens) {
     let worker = with_tokens(pod, tokens);
     let refreshed =
-        blocking(move || volumes::refresh(&worker.volumes(), &worker.desired, &worker.surroundings())).await;
+        blocking(move || volumes::refresh(&worker.volumes(), &worker.desired, &worker.downward_api_context())).await;
     if let Err(error) = refreshed {
-        pod.node.warning(&pod.desired.pod, "FailedMount", &error.to_string());
+        pod.node.warning_event(&pod.desired.pod, "FailedMount", &error.to_string());
     }
 }
 
 async fn blocking(work: impl FnOnce() -> Result<(), VolumeError> + Send + 'static) -> Result<(), VolumeError> {
-    tokio::task::spawn_blocking(work).await.expect("making volumes does not panic, and is not cancelled")
+    tokio::task::spawn_blocking(work).await.expect("the volume task neither panics nor is cancelled")
 }

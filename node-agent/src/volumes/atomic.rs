@@ -1,13 +1,14 @@
-//! Writing the files of a volume so that a reader sees all of the old or all of the new.
+//! Writes the files of a volume atomically: a reader sees either all old files or all new files.
 //!
 //! ```text
-//! key      -> ..data/key          a link for each first part of a path
+//! key      -> ..data/key          one symlink per top-level path component
 //! ..data   -> ..1700000000123     replaced by a rename
 //! ..1700000000123/key             the files
 //! ```
 //!
-//! Containers of agents before this one could write there, and may still run. So whatever is found is anybody's: it is reached
-//! through the open volume, from which no link leads out, and nothing of it is read beyond what should be there.
+//! Containers started by earlier agents could write to the volume and may still be running, so its contents are
+//! untrusted. They are accessed through a directory handle that symlinks cannot escape, and never read beyond the
+//! expected size.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -17,15 +18,15 @@ use std::path::{Component, Path, PathBuf};
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, MetadataExt, OpenOptions, OpenOptionsExt, Permissions, PermissionsExt};
 use jiff::Timestamp;
-use xebec_node_plan::files::{Files, VolumeFile};
+use xebec_node_plan::storage::volume_files::{Files, VolumeFile};
 
 use super::VolumeError;
-use crate::removal::remove_entry;
+use crate::linux::removal::remove_entry;
 
 const DATA: &str = "..data";
-const NEXT: &str = "..data_tmp";
+const DATA_TMP: &str = "..data_tmp";
 
-/// A file of the volume cannot be written.
+/// Failure to write a file of the volume.
 #[derive(Debug)]
 pub(super) struct WriteError {
     operation: &'static str,
@@ -34,43 +35,47 @@ pub(super) struct WriteError {
 }
 
 impl WriteError {
-    pub(super) fn of_volume(self, volume: &str) -> VolumeError {
+    pub(super) fn into_volume_error(self, volume: &str) -> VolumeError {
         let WriteError { operation, path, source } = self;
         VolumeError::Io { volume: volume.to_owned(), operation, path, source }
     }
 }
 
-/// Makes the volume show exactly `files`, which belong to `group`; nothing is touched if it does. At `places` containers mount other volumes.
+/// Makes the volume contain exactly `files`, owned by `group`. Changes nothing if it already does. `mount_points` are
+/// the paths at which containers mount other volumes.
 pub(super) fn write(
     volume: &Path,
     files: &Files,
     group: Option<u32>,
-    places: &BTreeSet<String>,
+    mount_points: &BTreeSet<String>,
 ) -> Result<(), WriteError> {
-    let directory = Dir::open_ambient_dir(volume, ambient_authority()).map_err(failed("open", volume))?;
-    let shown = match shown(&directory).filter(|shown| shows(&directory, shown, files, group)) {
-        Some(shown) => shown,
-        None => replace(&directory, files, group)?,
-    };
+    let directory = Dir::open_ambient_dir(volume, ambient_authority()).map_err(write_error("open", volume))?;
+    let data_dir =
+        match current_data_dir(&directory).filter(|data_dir| is_up_to_date(&directory, data_dir, files, group)) {
+            Some(data_dir) => data_dir,
+            None => replace(&directory, files, group)?,
+        };
     let names: BTreeSet<&OsStr> = files.keys().filter_map(|name| Path::new(name).iter().next()).collect();
     link_names(&directory, &names)?;
-    let places =
-        places.iter().map(Path::new).filter(|place| place.iter().next().is_some_and(|first| !names.contains(first)));
-    let places: Vec<&Path> = places.collect();
-    make_places(&directory, &places)?;
-    let is_place = |name: &OsStr| places.iter().any(|place| place.starts_with(name));
-    let kept = |name: &OsStr| name == DATA || name == shown || names.contains(name) || is_place(name);
-    for entry in directory.entries().map_err(failed("read", volume))?.flatten() {
+    let mount_points = mount_points
+        .iter()
+        .map(Path::new)
+        .filter(|mount_point| mount_point.iter().next().is_some_and(|first| !names.contains(first)));
+    let mount_points: Vec<&Path> = mount_points.collect();
+    create_mount_points(&directory, &mount_points)?;
+    let is_mount_point = |name: &OsStr| mount_points.iter().any(|mount_point| mount_point.starts_with(name));
+    let is_expected = |name: &OsStr| name == DATA || name == data_dir || names.contains(name) || is_mount_point(name);
+    for entry in directory.entries().map_err(write_error("read", volume))?.flatten() {
         let name = entry.file_name();
-        if !kept(&name) {
-            remove_entry(&directory, &name).map_err(failed("remove", Path::new(&name)))?;
+        if !is_expected(&name) {
+            remove_entry(&directory, &name).map_err(write_error("remove", Path::new(&name)))?;
         }
     }
     Ok(())
 }
 
-/// The directory that `..data` leads to, if it is one of the volume's own.
-fn shown(volume: &Dir) -> Option<OsString> {
+/// Returns the directory that `..data` points to, if it is directly inside the volume.
+fn current_data_dir(volume: &Dir) -> Option<OsString> {
     let target = volume.read_link_contents(DATA).ok()?;
     let mut parts = target.components();
     match (parts.next(), parts.next()) {
@@ -79,15 +84,15 @@ fn shown(volume: &Dir) -> Option<OsString> {
     }
 }
 
-/// Writes the files anew, and lets `..data` lead to them; gives their directory.
+/// Writes the files to a new directory and points `..data` at it. Returns the name of that directory.
 fn replace(volume: &Dir, files: &Files, group: Option<u32>) -> Result<OsString, WriteError> {
     let new = format!("..{}", Timestamp::now().as_nanosecond());
-    volume.create_dir(&new).map_err(failed("create", Path::new(&new)))?;
-    let directory = volume.open_dir(&new).map_err(failed("open", Path::new(&new)))?;
+    volume.create_dir(&new).map_err(write_error("create", Path::new(&new)))?;
+    let directory = volume.open_dir(&new).map_err(write_error("open", Path::new(&new)))?;
     for (name, file) in files {
-        write_file(&directory, Path::new(name), file, group).map_err(failed("write", Path::new(name)))?;
+        write_file(&directory, Path::new(name), file, group).map_err(write_error("write", Path::new(name)))?;
     }
-    point(volume, DATA, Path::new(&new))?;
+    replace_with_symlink(volume, DATA, Path::new(&new))?;
     Ok(new.into())
 }
 
@@ -103,47 +108,48 @@ fn write_file(directory: &Dir, name: &Path, file: &VolumeFile, group: Option<u32
     written.set_permissions(Permissions::from_mode(file.mode))
 }
 
-/// A link for the first part of each path.
+/// Creates a symlink for each top-level path component.
 fn link_names(volume: &Dir, names: &BTreeSet<&OsStr>) -> Result<(), WriteError> {
     for name in names {
         let target = Path::new(DATA).join(name);
         if volume.read_link_contents(name).ok().as_ref() != Some(&target) {
-            point(volume, name, &target)?;
+            replace_with_symlink(volume, name, &target)?;
         }
     }
     Ok(())
 }
 
-/// A directory for each. Containers may have something mounted there, so one that is there stays: with it that would go.
-fn make_places(volume: &Dir, places: &[&Path]) -> Result<(), WriteError> {
-    for place in places {
-        let first = place.iter().next().unwrap_or_default();
+/// Creates a directory for each mount point. Existing directories are left in place, because removing one would also
+/// remove what a container has mounted on it.
+fn create_mount_points(volume: &Dir, mount_points: &[&Path]) -> Result<(), WriteError> {
+    for mount_point in mount_points {
+        let first = mount_point.iter().next().unwrap_or_default();
         if volume.symlink_metadata(first).is_ok_and(|found| !found.is_dir()) {
-            remove_entry(volume, first).map_err(failed("remove", Path::new(first)))?;
+            remove_entry(volume, first).map_err(write_error("remove", Path::new(first)))?;
         }
-        volume.create_dir_all(place).map_err(failed("create", place))?;
+        volume.create_dir_all(mount_point).map_err(write_error("create", mount_point))?;
     }
     Ok(())
 }
 
-/// Puts a link in the place of whatever has this name.
-fn point(volume: &Dir, name: impl AsRef<OsStr>, target: &Path) -> Result<(), WriteError> {
+/// Replaces the entry `name`, of any type, with a symlink to `target`.
+fn replace_with_symlink(volume: &Dir, name: impl AsRef<OsStr>, target: &Path) -> Result<(), WriteError> {
     let name = name.as_ref();
-    remove_entry(volume, OsStr::new(NEXT)).map_err(failed("remove", Path::new(NEXT)))?;
-    volume.symlink(target, NEXT).map_err(failed("create", Path::new(NEXT)))?;
+    remove_entry(volume, OsStr::new(DATA_TMP)).map_err(write_error("remove", Path::new(DATA_TMP)))?;
+    volume.symlink(target, DATA_TMP).map_err(write_error("create", Path::new(DATA_TMP)))?;
     if volume.symlink_metadata(name).is_ok_and(|found| found.is_dir()) {
-        remove_entry(volume, name).map_err(failed("remove", Path::new(name)))?;
+        remove_entry(volume, name).map_err(write_error("remove", Path::new(name)))?;
     }
-    volume.rename(NEXT, volume, name).map_err(failed("replace", Path::new(name)))
+    volume.rename(DATA_TMP, volume, name).map_err(write_error("replace", Path::new(name)))
 }
 
-fn shows(volume: &Dir, shown: &OsStr, files: &Files, group: Option<u32>) -> bool {
-    let Ok(directory) = volume.open_dir(shown) else { return false };
+fn is_up_to_date(volume: &Dir, data_dir: &OsStr, files: &Files, group: Option<u32>) -> bool {
+    let Ok(directory) = volume.open_dir(data_dir) else { return false };
     has_names(&directory, files)
-        && files.iter().all(|(name, file)| is_same(&directory, name, file, group).unwrap_or(false))
+        && files.iter().all(|(name, file)| file_matches(&directory, name, file, group).unwrap_or(false))
 }
 
-/// Whether there are these names and no others; of a directory that holds more, no more is read.
+/// Whether `directory` contains exactly the names in `files`. Reads at most one extra entry per directory.
 fn has_names(directory: &Dir, files: &Files) -> bool {
     let mut wanted: BTreeMap<&Path, BTreeSet<&OsStr>> = BTreeMap::from([(Path::new(""), BTreeSet::new())]);
     for path in files.keys().flat_map(|name| Path::new(name).ancestors()) {
@@ -152,28 +158,28 @@ fn has_names(directory: &Dir, files: &Files) -> bool {
         }
     }
     wanted.iter().all(|(parent, names)| {
-        let place = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-        let Ok(entries) = directory.read_dir(place) else { return false };
+        let path = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+        let Ok(entries) = directory.read_dir(path) else { return false };
         let found: BTreeSet<OsString> =
             entries.take(names.len() + 1).flatten().map(|entry| entry.file_name()).collect();
         found.iter().map(OsString::as_os_str).eq(names.iter().copied())
     })
 }
 
-fn is_same(directory: &Dir, name: &str, file: &VolumeFile, group: Option<u32>) -> io::Result<bool> {
-    // A pipe in the place of the file would otherwise be waited for.
+fn file_matches(directory: &Dir, name: &str, file: &VolumeFile, group: Option<u32>) -> io::Result<bool> {
+    // Without `O_NONBLOCK`, opening a FIFO in place of the file would block.
     let found = directory.open_with(name, OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK))?;
     let metadata = found.metadata()?;
-    let alike = metadata.is_file()
+    let metadata_matches = metadata.is_file()
         && metadata.len() == file.content.len() as u64
         && metadata.mode() & 0o7777 == file.mode
         && file.owner.is_none_or(|owner| metadata.uid() == owner)
         && group.is_none_or(|group| metadata.gid() == group);
     let mut content = Vec::new();
-    Ok(alike && found.take(metadata.len()).read_to_end(&mut content).is_ok() && content == file.content)
+    Ok(metadata_matches && found.take(metadata.len()).read_to_end(&mut content).is_ok() && content == file.content)
 }
 
-fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
+fn write_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
     let path = path.to_owned();
     move |source| WriteError { operation, path, source }
 }
@@ -204,22 +210,18 @@ mod tests {
     }
 
     #[test]
-    fn files_appear_change_and_vanish() {
+    fn files_are_created_updated_and_removed() {
         let volume = tempfile::tempdir().unwrap();
         check(volume.path(), &[("a", "1"), ("d/b", "2")]);
         let before = std::fs::read_link(volume.path().join(DATA)).unwrap();
         check(volume.path(), &[("a", "1"), ("d/b", "2")]);
-        assert_eq!(
-            std::fs::read_link(volume.path().join(DATA)).unwrap(),
-            before,
-            "nothing changed, nothing is written"
-        );
+        assert_eq!(std::fs::read_link(volume.path().join(DATA)).unwrap(), before, "unchanged files are not rewritten");
         check(volume.path(), &[("a", "3"), ("c", "4")]);
         check(volume.path(), &[]);
     }
 
     #[test]
-    fn what_a_container_left_in_the_volume_leads_nowhere() {
+    fn entries_planted_by_a_container_cannot_escape_the_volume() {
         let node = tempfile::tempdir().unwrap();
         let (outside, volume) = (node.path().join("outside"), node.path().join("volume"));
         for directory in [&outside, &volume] {
@@ -232,7 +234,7 @@ mod tests {
             &|| symlink("..", volume.join(DATA)).unwrap(),
             &|| symlink(&outside, volume.join("..1")).and_then(|()| symlink("..1", volume.join(DATA))).unwrap(),
             &|| std::fs::create_dir_all(volume.join(DATA).join("deep")).unwrap(),
-            &|| std::fs::create_dir_all(volume.join(NEXT).join("deep")).unwrap(),
+            &|| std::fs::create_dir_all(volume.join(DATA_TMP).join("deep")).unwrap(),
             &|| symlink(&outside, volume.join("a")).unwrap(),
         ];
         for trap in traps {
@@ -240,14 +242,15 @@ mod tests {
             trap();
             check(&volume, &[("a", "1"), ("b/c", "2")]);
             check(&volume, &[("b", "3")]);
-            let left: Vec<_> = std::fs::read_dir(&outside).unwrap().flatten().map(|entry| entry.file_name()).collect();
-            assert_eq!(left, ["a"], "nothing was written there, nothing removed");
+            let remaining: Vec<_> =
+                std::fs::read_dir(&outside).unwrap().flatten().map(|entry| entry.file_name()).collect();
+            assert_eq!(remaining, ["a"], "nothing outside the volume was written or removed");
             assert_eq!(std::fs::read_to_string(outside.join("a")).unwrap(), "1");
         }
     }
 
     #[test]
-    fn a_pipe_in_place_of_a_file_is_not_waited_for() {
+    fn fifo_in_place_of_a_file_does_not_block() {
         let volume = tempfile::tempdir().unwrap();
         check(volume.path(), &[("a", "")]);
         let file = volume.path().join(DATA).join("a");
@@ -257,24 +260,24 @@ mod tests {
     }
 
     #[test]
-    fn a_place_for_another_volume_stays_while_files_change() {
+    fn nested_mount_point_survives_file_updates() {
         let volume = tempfile::tempdir().unwrap();
-        let place = volume.path().join("certs/ca");
-        let show = |name: &str| {
+        let mount_point = volume.path().join("certs/ca");
+        let write_and_stat = |name: &str| {
             write(volume.path(), &files(&[(name, "1")]), None, &["certs/ca".to_owned()].into()).unwrap();
-            std::fs::metadata(&place).map(|found| (found.is_dir(), found.ino())).ok()
+            std::fs::metadata(&mount_point).map(|found| (found.is_dir(), found.ino())).ok()
         };
-        let before = show("a");
+        let before = write_and_stat("a");
         assert!(matches!(before, Some((true, _))), "{before:?}");
-        assert_eq!(show("b"), before);
-        assert_eq!(show("certs"), None, "a file of that name is what was asked for");
-        assert!(matches!(show("a"), Some((true, _))));
+        assert_eq!(write_and_stat("b"), before);
+        assert_eq!(write_and_stat("certs"), None, "a file with the same name takes precedence");
+        assert!(matches!(write_and_stat("a"), Some((true, _))));
         check(volume.path(), &[("a", "1")]);
-        assert!(!place.exists());
+        assert!(!mount_point.exists());
     }
 
     #[test]
-    fn files_belong_to_the_group() {
+    fn files_are_owned_by_the_group() {
         let volume = tempfile::tempdir().unwrap();
         let group = if nix::unistd::geteuid().is_root() {
             4711
@@ -288,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_belongs_to_the_user_that_it_is_for() {
+    fn file_is_owned_by_its_configured_user() {
         let volume = tempfile::tempdir().unwrap();
         let user = if nix::unistd::geteuid().is_root() {
             4711

@@ -1,8 +1,8 @@
-//! Volumes of claims and of storage drivers. They lie elsewhere, so the pod's directory holds nothing of them but a link: whoever removes
-//! the directory removes the link.
+//! PersistentVolumeClaim and CSI volumes. Their data is stored elsewhere and the pod directory holds only a symlink, so
+//! removing the pod directory does not remove the data.
 //!
-//! Those that are made for claims are directories of the node's own, all in one place. Only what lies there by the name of a deleted
-//! volume is ever removed.
+//! Volumes provisioned for claims are node-local directories under a single parent. The only entries ever removed from
+//! it are those named after a deleted volume.
 
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use cap_std::ambient_authority;
 use cap_std::fs::Dir;
 use k8s_openapi::api::core::v1::PodSpec;
-use xebec_node_plan::volumes::{VolumeLocation, is_plain};
+use xebec_node_plan::storage::volumes::{VolumeLocation, is_plain_name};
 
 use super::{VolumeError, VolumeRoots, host_path, ownership, unmount_below};
-use crate::removal::remove_entry;
+use crate::linux::removal::remove_entry;
 
-/// Makes the volume `volume` of a pod lead to where its files are.
+/// Creates the symlink from the pod's volume `volume` to the location of its files.
 pub(super) fn prepare(
     link: &Path,
     volume: &str,
@@ -28,31 +28,31 @@ pub(super) fn prepare(
     let target = match location {
         VolumeLocation::Kept(name) => {
             let path = node.kept.join(name);
-            keep(&path).map_err(failed("create", &path, volume))?
+            ensure_local_path_dir(&path).map_err(io_error("create", &path, volume))?
         }
-        // Its driver has put it there.
+        // The CSI driver has published it there.
         VolumeLocation::Driver { name, is_block } => node.drivers.target(node.uid, name, *is_block),
         VolumeLocation::Device(path) => path.clone(),
         VolumeLocation::Local(path) => {
-            std::fs::read_dir(path).map_err(failed("open", path, volume))?;
+            std::fs::read_dir(path).map_err(io_error("open", path, volume))?;
             path.clone()
         }
         VolumeLocation::Host(source) => {
             host_path::check(source, volume)?;
             PathBuf::from(&source.path)
         }
-        // It was mounted, and the link made, before.
+        // Already mounted and linked.
         VolumeLocation::Nfs(_) => return Ok(()),
     };
-    // Files of the host are not the pod's to give away, and of a driver's it was decided whether they are.
+    // `fsGroup` never applies to hostPath volumes. For CSI volumes, whether it applies is decided elsewhere.
     if matches!(location, VolumeLocation::Kept(_) | VolumeLocation::Local(_)) {
-        give(&target, spec).map_err(failed("change the group of", &target, volume))?;
+        apply_fs_group(&target, spec).map_err(io_error("change the group of", &target, volume))?;
     }
-    point(link, &target).map_err(failed("link", link, volume))
+    ensure_symlink(link, &target).map_err(io_error("link", link, volume))
 }
 
-/// The directory is made when its first pod comes. Whoever runs there may write, whatever user it is.
-fn keep(path: &Path) -> io::Result<PathBuf> {
+/// Creates the directory when the first pod uses it. It is world-writable, so that containers can write as any user.
+fn ensure_local_path_dir(path: &Path) -> io::Result<PathBuf> {
     if !path.exists() {
         std::fs::create_dir_all(path)?;
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o777))?;
@@ -60,94 +60,98 @@ fn keep(path: &Path) -> io::Result<PathBuf> {
     path.canonicalize()
 }
 
-/// Gives the files of a volume to the pod's group, if it has one. Blocking.
-pub(crate) fn give(volume: &Path, spec: &PodSpec) -> io::Result<()> {
+/// Applies the pod's `fsGroup`, if it has one, to the files of a volume. Blocking.
+pub(crate) fn apply_fs_group(volume: &Path, spec: &PodSpec) -> io::Result<()> {
     let Some(context) = &spec.security_context else { return Ok(()) };
     let Some(group) = context.fs_group.and_then(|group| u32::try_from(group).ok()) else { return Ok(()) };
-    ownership::give(volume, group, context.fs_group_change_policy.as_deref() == Some("OnRootMismatch"))
+    ownership::set_group(volume, group, context.fs_group_change_policy.as_deref() == Some("OnRootMismatch"))
 }
 
-pub(super) fn point(link: &Path, target: &Path) -> io::Result<()> {
+pub(super) fn ensure_symlink(link: &Path, target: &Path) -> io::Result<()> {
     match std::fs::read_link(link) {
-        Ok(present) if present == target => return Ok(()),
+        Ok(current) if current == target => return Ok(()),
         Ok(_) => std::fs::remove_file(link)?,
         Err(_) => {}
     }
     symlink(target, link)
 }
 
-/// Removes the directory that was kept for a volume of this name, with all that is in it. Blocking.
-pub fn remove_kept(kept: &Path, name: &str) -> Result<(), VolumeError> {
-    let path = kept.join(name);
-    if !is_plain(name) {
+/// Removes the local-path directory of the named volume, with its contents. Blocking.
+pub fn remove_local_path_volume(local_path_dir: &Path, name: &str) -> Result<(), VolumeError> {
+    let path = local_path_dir.join(name);
+    if !is_plain_name(name) {
         return Err(VolumeError::Path { volume: name.to_owned(), path: path.display().to_string() });
     }
-    let parent = match Dir::open_ambient_dir(kept, ambient_authority()) {
+    let parent = match Dir::open_ambient_dir(local_path_dir, ambient_authority()) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        opened => opened.map_err(failed("open", kept, name))?,
+        opened => opened.map_err(io_error("open", local_path_dir, name))?,
     };
-    // A container may have mounted something in there.
+    // A container may have mounted something inside it.
     if parent.symlink_metadata(name).is_ok_and(|found| found.is_dir()) {
         unmount_below(&path)?;
     }
-    remove_entry(&parent, OsStr::new(name)).map_err(failed("remove", &path, name))
+    remove_entry(&parent, OsStr::new(name)).map_err(io_error("remove", &path, name))
 }
 
-pub(super) fn failed(operation: &'static str, path: &Path, volume: &str) -> impl FnOnce(io::Error) -> VolumeError {
+pub(super) fn io_error(operation: &'static str, path: &Path, volume: &str) -> impl FnOnce(io::Error) -> VolumeError {
     let (path, volume) = (path.to_owned(), volume.to_owned());
     move |source| VolumeError::Io { volume, operation, path, source }
 }
 
 #[cfg(test)]
 mod tests {
-    use xebec_node_plan::csi::directories::Directories;
+    use xebec_node_plan::storage::csi::directories::KubeletDirectories;
 
     use super::*;
 
     #[test]
-    fn only_a_directory_that_was_kept_is_removed() {
+    fn removal_is_confined_to_the_local_path_directory() {
         let node = tempfile::tempdir().unwrap();
-        let (kept, other) = (node.path().join("kept"), node.path().join("other"));
-        for directory in [kept.join("pvc-1/deep"), kept.join("pvc-2"), other.clone()] {
+        let (local_path_dir, other) = (node.path().join("kept"), node.path().join("other"));
+        for directory in [local_path_dir.join("pvc-1/deep"), local_path_dir.join("pvc-2"), other.clone()] {
             std::fs::create_dir_all(directory).unwrap();
         }
         std::fs::write(other.join("file"), "x").unwrap();
-        symlink(&other, kept.join("pvc-1/deep/link")).unwrap();
-        symlink(&other, kept.join("pvc-3")).unwrap();
+        symlink(&other, local_path_dir.join("pvc-1/deep/link")).unwrap();
+        symlink(&other, local_path_dir.join("pvc-3")).unwrap();
         for name in ["", ".", "..", "../other", "pvc-1/..", "/"] {
-            assert!(matches!(remove_kept(&kept, name), Err(VolumeError::Path { .. })), "{name:?}");
+            assert!(
+                matches!(remove_local_path_volume(&local_path_dir, name), Err(VolumeError::Path { .. })),
+                "{name:?}"
+            );
         }
         for name in ["pvc-1", "pvc-1", "pvc-3"] {
-            remove_kept(&kept, name).unwrap();
+            remove_local_path_volume(&local_path_dir, name).unwrap();
         }
-        let left: Vec<_> = std::fs::read_dir(&kept).unwrap().flatten().map(|entry| entry.file_name()).collect();
-        assert_eq!(left, ["pvc-2"]);
-        assert!(other.join("file").exists(), "what links lead to stays");
-        remove_kept(&node.path().join("nowhere"), "pvc-1").unwrap();
+        let remaining: Vec<_> =
+            std::fs::read_dir(&local_path_dir).unwrap().flatten().map(|entry| entry.file_name()).collect();
+        assert_eq!(remaining, ["pvc-2"]);
+        assert!(other.join("file").exists(), "symlink targets are not removed");
+        remove_local_path_volume(&node.path().join("nowhere"), "pvc-1").unwrap();
     }
 
     #[test]
-    fn a_volume_outlives_the_pods_directory() {
+    fn volume_outlives_the_pod_directory() {
         let node = tempfile::tempdir().unwrap();
-        let (kept, pod) = (node.path().join("kept"), node.path().join("pod"));
+        let (local_path_dir, pod) = (node.path().join("kept"), node.path().join("pod"));
         std::fs::create_dir(&pod).unwrap();
         let location = VolumeLocation::Kept("pvc-1".to_owned());
-        let roots = VolumeRoots { kept: &kept, drivers: &Directories::new(node.path()), uid: "u1" };
+        let roots = VolumeRoots { kept: &local_path_dir, drivers: &KubeletDirectories::new(node.path()), uid: "u1" };
         for _ in 0..2 {
             prepare(&pod.join("data"), "data", &location, &roots, &PodSpec::default()).unwrap();
         }
         std::fs::write(pod.join("data/file"), "x").unwrap();
-        crate::removal::remove_tree(&pod).unwrap();
-        assert_eq!(std::fs::read_to_string(kept.join("pvc-1/file")).unwrap(), "x");
+        crate::linux::removal::remove_tree(&pod).unwrap();
+        assert_eq!(std::fs::read_to_string(local_path_dir.join("pvc-1/file")).unwrap(), "x");
     }
 
     #[test]
-    fn a_local_directory_must_be_there() {
+    fn local_volume_directory_must_exist() {
         let node = tempfile::tempdir().unwrap();
         let location = VolumeLocation::Local(node.path().join("missing"));
-        let roots = VolumeRoots { kept: node.path(), drivers: &Directories::new(node.path()), uid: "u1" };
-        let refused = prepare(&node.path().join("link"), "data", &location, &roots, &PodSpec::default());
-        assert!(matches!(refused, Err(VolumeError::Io { operation: "open", .. })), "{refused:?}");
+        let roots = VolumeRoots { kept: node.path(), drivers: &KubeletDirectories::new(node.path()), uid: "u1" };
+        let result = prepare(&node.path().join("link"), "data", &location, &roots, &PodSpec::default());
+        assert!(matches!(result, Err(VolumeError::Io { operation: "open", .. })), "{result:?}");
         assert!(!node.path().join("missing").exists());
     }
 }

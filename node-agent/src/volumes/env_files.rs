@@ -1,4 +1,4 @@
-//! The files in volumes that variables come from.
+//! Reads the files in volumes that environment variables refer to (`fileKeyRef`).
 
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
@@ -6,20 +6,20 @@ use std::path::Path;
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions, OpenOptionsExt};
 use k8s_openapi::api::core::v1::{Container, PodSpec};
-use xebec_node_plan::env_file::{EnvFiles, sources};
+use xebec_node_plan::container::env_file::{EnvFiles, sources};
 
 use super::VolumeError;
-use super::mounts::root_of;
+use super::mounts::volume_path;
 
-/// A container may have written gigabytes.
-const LONGEST: u64 = 1 << 20;
+/// Limits the read, because a container may have written gigabytes.
+const MAX_FILE_SIZE: u64 = 1 << 20;
 
-/// Reads those that a container has variables from. Blocking.
+/// Reads the files that a container's environment refers to. Blocking.
 pub fn env_files(directory: &Path, spec: &PodSpec, container: &Container) -> Result<EnvFiles, VolumeError> {
     let mut files = EnvFiles::new();
     for source in sources(container) {
         let volume = spec.volumes.iter().flatten().find(|volume| volume.name == source.volume_name);
-        let Some(root) = volume.map(|volume| root_of(directory, volume)) else { continue };
+        let Some(root) = volume.map(|volume| volume_path(directory, volume)) else { continue };
         match read(&root, &source.path) {
             Ok(bytes) => drop(files.insert((source.volume_name.clone(), source.path.clone()), bytes)),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -32,16 +32,16 @@ pub fn env_files(directory: &Path, spec: &PodSpec, container: &Container) -> Res
     Ok(files)
 }
 
-/// No link leads out of the volume, and nobody is waited for who might write to a pipe.
+/// Reads a file without following symlinks out of the volume and without blocking on a FIFO.
 fn read(root: &Path, path: &str) -> io::Result<Vec<u8>> {
     let volume = Dir::open_ambient_dir(root, ambient_authority())?;
     let file = volume.open_with(path, OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK))?;
     if !file.metadata()?.is_file() {
-        return Err(io::Error::other("it is no file"));
+        return Err(io::Error::other("not a regular file"));
     }
     let mut bytes = Vec::new();
-    file.take(LONGEST + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > LONGEST { Err(ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
+    file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE_SIZE { Err(ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
 }
 
 #[cfg(test)]
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_files_of_the_volume_are_read() {
+    fn only_regular_files_inside_the_volume_are_read() {
         let node = tempfile::tempdir().unwrap();
         let volume = node.path().join("v");
         std::fs::create_dir(&volume).unwrap();
@@ -63,7 +63,7 @@ mod tests {
         symlink("../secret", volume.join("out")).unwrap();
         symlink("good", volume.join("link")).unwrap();
         nix::unistd::mkfifo(&volume.join("pipe"), Mode::S_IRWXU).unwrap();
-        std::fs::File::create(volume.join("large")).unwrap().set_len(LONGEST + 1).unwrap();
+        std::fs::File::create(volume.join("large")).unwrap().set_len(MAX_FILE_SIZE + 1).unwrap();
         let spec: PodSpec =
             serde_json::from_value(json!({"containers": [], "volumes": [{"name": "v", "emptyDir": {}}]})).unwrap();
         let files = |volume: &str, path: &str| {

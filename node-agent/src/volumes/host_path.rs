@@ -1,4 +1,4 @@
-//! hostPath volumes: what is there must be what the volume asks for.
+//! Checks that the path of a hostPath volume matches the volume's `type`.
 
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
@@ -9,21 +9,21 @@ use super::VolumeError;
 
 pub(super) fn check(source: &HostPathVolumeSource, volume: &str) -> Result<(), VolumeError> {
     let path = Path::new(&source.path);
-    let wanted = source.type_.as_deref().unwrap_or_default();
+    let expected_type = source.type_.as_deref().unwrap_or_default();
     let failed = |operation| {
         move |source| VolumeError::Io { volume: volume.to_owned(), operation, path: path.to_owned(), source }
     };
     if !path.exists() {
-        match wanted {
+        match expected_type {
             "DirectoryOrCreate" => std::fs::create_dir_all(path).map_err(failed("create"))?,
             "FileOrCreate" => drop(std::fs::File::create_new(path).map_err(failed("create"))?),
-            // As with no type at all: a directory appears, so that the container can start.
+            // Without a type, a directory is created so that the container can start.
             "" => std::fs::create_dir_all(path).map_err(failed("create"))?,
             _ => {}
         }
     }
     let kind = std::fs::metadata(path).map_err(failed("find"))?.file_type();
-    let right = match wanted {
+    let type_matches = match expected_type {
         "" => true,
         "Directory" | "DirectoryOrCreate" => kind.is_dir(),
         "File" | "FileOrCreate" => kind.is_file(),
@@ -32,5 +32,9 @@ pub(super) fn check(source: &HostPathVolumeSource, volume: &str) -> Result<(), V
         "BlockDevice" => kind.is_block_device(),
         _ => false,
     };
-    if right { Ok(()) } else { Err(VolumeError::HostPath { path: path.to_owned(), wanted: wanted.to_owned() }) }
+    if type_matches {
+        Ok(())
+    } else {
+        Err(VolumeError::HostPath { path: path.to_owned(), wanted: expected_type.to_owned() })
+    }
 }

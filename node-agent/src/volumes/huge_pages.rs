@@ -1,14 +1,14 @@
-//! Volumes in huge pages: a file system of its own kind, which takes its memory from the pages that the pod requests.
+//! Huge page volumes: a hugetlbfs mount backed by the huge pages that the pod requests.
 
 use std::path::Path;
 
 use nix::mount::{MsFlags, mount};
 use nix::sys::statfs::{HUGETLBFS_MAGIC, statfs};
-use xebec_node_plan::huge_pages::PageSize;
+use xebec_node_plan::resources::huge_pages::PageSize;
 
 use super::VolumeError;
 
-/// Mounts it, unless it is there.
+/// Mounts hugetlbfs at `path`, unless it is already mounted.
 pub(super) fn mount_huge_pages(
     path: &Path,
     volume: &str,

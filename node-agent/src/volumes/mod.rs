@@ -1,265 +1,239 @@
-//! A pod's volumes: made before its containers, kept current, taken down after them.
+//! A pod's volumes: set up before its containers, kept up to date, and torn down after them.
 //!
-//! Each lies at `<pod>/volumes/<name>`, except hostPath volumes, which lie where they say, and those of claims and storage drivers, to
-//! which a link leads. What may hold secrets lives in memory that the kernel does not swap, and never reaches a disk. Other programs of the
-//! node find the volumes where a kubelet has them.
+//! Each is at `<pod>/volumes/<name>`, except hostPath volumes, which are at their own path, and claim and CSI volumes,
+//! which are symlinked. Volumes that may hold secrets are in memory that the kernel does not swap, and never reach a
+//! disk. Other software on the node finds the volumes at the kubelet's usual paths.
 
 mod atomic;
 mod claimed;
+pub mod csi;
 mod devices;
 mod env_files;
 mod host_path;
 mod huge_pages;
-mod labels;
+mod kubelet_paths;
 mod mounts;
 pub mod nfs;
-mod own_users;
 mod ownership;
-mod shown;
+mod selinux_labels;
 mod sub_path;
-mod walk;
+mod user_namespaces;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
-use xebec_node_plan::csi::directories::Directories;
-use xebec_node_plan::field::Surroundings;
-use xebec_node_plan::files::{FilesError, is_rendered, is_secret, mount_points, render};
-use xebec_node_plan::huge_pages::{HugePagesError, of_medium};
-use xebec_node_plan::pod::action::Desired;
-use xebec_node_plan::resources::{memory_volume, whole};
-use xebec_node_plan::volumes::{ClaimError, field_of, instead_of, location};
-
-use crate::csi::CsiError;
-
-pub(crate) use claimed::give;
-pub use claimed::remove_kept;
+pub(crate) use claimed::apply_fs_group;
+pub use claimed::remove_local_path_volume;
+use csi::CsiError;
 pub use devices::devices;
 pub use env_files::env_files;
 use huge_pages::mount_huge_pages;
-pub use labels::{label_tree, label_volumes};
+use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
+pub use kubelet_paths::unexpose_all;
+pub(crate) use kubelet_paths::{exposed_paths, restore_exposed};
 pub(crate) use mounts::make_private;
 #[cfg(test)]
-pub(crate) use mounts::tests::apart;
+pub(crate) use mounts::tests::in_mount_namespace;
 pub use mounts::{bind_mounts, unmount_below};
-pub use own_users::give_users;
-pub use shown::hide_all;
-pub(crate) use shown::{show_again, shown_places};
+pub use selinux_labels::label_volumes;
+pub use user_namespaces::idmap_mounts;
+use xebec_node_plan::container::downward_api::DownwardApiContext;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::resources::huge_pages::{HugePagesError, page_size_for_medium};
+use xebec_node_plan::resources::{memory_volume_size, whole_units};
+use xebec_node_plan::storage::csi::directories::KubeletDirectories;
+use xebec_node_plan::storage::volume_files::{FilesError, is_rendered, is_secret, mount_points, render};
+use xebec_node_plan::storage::volumes::{ClaimError, location, source_field, suggested_alternative};
 
-/// Beside the volumes, whose names have no dot.
+pub use crate::compat::deprecated_volumes_aliases::*;
+
+/// Stored next to the volumes, whose names cannot contain a dot.
 pub(crate) const SHARED_MEMORY: &str = ".shm";
 
-/// A volume cannot be made or used.
+/// An error setting up or using a volume.
 #[derive(Debug, thiserror::Error)]
 pub enum VolumeError {
-    /// Something it is made from is missing or wrong.
+    /// One of its sources is missing or invalid.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {source}")]
     Files {
-        /// Which volume.
         volume: String,
-        /// Why not.
         #[source]
         source: FilesError,
     },
-    /// Its claim gives nothing to mount.
+    /// Its claim provides nothing to mount.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {source}")]
     Claim {
-        /// Which volume.
         volume: String,
-        /// Why not.
         #[source]
         source: ClaimError,
     },
-    /// Its storage driver does not provide it.
+    /// Its CSI driver failed to provide it.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {source}")]
     Driver {
-        /// Which volume.
         volume: String,
-        /// Why not.
         #[source]
         source: CsiError,
     },
-    /// It has grown, and its storage driver does not have the file system follow.
+    /// Its CSI driver failed to expand the file system.
     #[error("NodeExpandVolume failed for volume \"{volume}\" : {source}")]
     Growth {
-        /// Which volume.
         volume: String,
-        /// Why not.
         #[source]
         source: CsiError,
     },
-    /// A container is to have it as a device.
+    /// A container requests it as a block device, but it is not one.
     #[error("volume \"{volume}\": {path} is not a block device")]
-    Device {
-        /// Which volume.
-        volume: String,
-        /// What is there.
-        path: PathBuf,
-    },
-    /// There are no huge pages for it.
+    Device { volume: String, path: PathBuf },
+    /// The requested huge pages are unavailable.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {source}")]
     Medium {
-        /// Which volume.
         volume: String,
-        /// Why not.
         #[source]
         source: HugePagesError,
     },
-    /// Its NFS server does not provide it.
+    /// Its NFS server failed to provide it.
     #[error("MountVolume.SetUp failed for volume \"{volume}\" : {source}")]
     Nfs {
-        /// Which volume.
         volume: String,
-        /// Why not.
         #[source]
         source: nfs::NfsError,
     },
-    /// A file of it cannot be used.
+    /// A file operation failed.
     #[error("cannot {operation} {path} of volume \"{volume}\": {source}")]
     Io {
-        /// Which volume.
         volume: String,
-        /// What was attempted.
+        /// The operation, as a verb phrase.
         operation: &'static str,
-        /// On which file.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: io::Error,
     },
-    /// A pod has users of its own, and files cannot be theirs.
-    #[error("hostUsers: false: {path} cannot be mounted with users of the pod's own: {source}")]
+    /// The files cannot be ID-mapped into the pod's user namespace.
+    #[error("hostUsers: false: cannot mount {path} with an ID mapping: {source}")]
     Users {
-        /// Where the files are.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: io::Error,
     },
-    /// What is on the node is not what the volume asks for.
+    /// The host path does not have the type that the volume requires.
     #[error("hostPath type check failed: {path} is not a {wanted}")]
     HostPath {
-        /// What is there.
         path: PathBuf,
-        /// What should be.
+        /// The required type.
         wanted: String,
     },
-    /// A pod has no volume of this name.
+    /// The pod has no volume with this name.
     #[error("the pod has no volume \"{0}\"")]
     Missing(String),
-    /// A sort of volume that this node does not serve.
-    #[error("MountVolume.SetUp failed for volume \"{volume}\" : nodes do not serve {field}: {instead}")]
+    /// A volume type that this node does not support.
+    #[error("MountVolume.SetUp failed for volume \"{volume}\" : {field} is not supported: {instead}")]
     Unserved {
-        /// Which volume.
         volume: String,
-        /// The field by which it says what it is.
+        /// The field that specifies its type.
         field: String,
-        /// What people can have in its place.
+        /// The suggested alternative.
         instead: &'static str,
     },
-    /// The name of the part that is wanted holds a variable without a value: pods would share what is each one's own.
+    /// The subPath contains a variable without a value, so pods would share a directory that is meant to be separate
+    /// for each.
     #[error("mount of volume \"{volume}\": subPathExpr names the variable {variable}, which has no value")]
-    Variable {
-        /// Which volume.
-        volume: String,
-        /// Which variable.
-        variable: String,
-    },
-    /// A mount leads out of its volume, or names no volume.
+    Variable { volume: String, variable: String },
+    /// A mount's path escapes its volume, or the mount names no volume.
     #[error("mount of volume \"{volume}\": path \"{path}\" is not within it")]
-    Path {
-        /// Which volume.
-        volume: String,
-        /// Which path.
-        path: String,
-    },
+    Path { volume: String, path: String },
 }
 
-/// Where volumes of a pod lie that are not in its own directory.
+/// The locations of a pod's volumes outside its own directory.
 #[derive(Clone, Copy, Debug)]
 pub struct VolumeRoots<'a> {
-    /// Directories that the node keeps for claims.
+    /// The directory of the local-path volumes that the node manages for claims.
     pub kept: &'a Path,
-    /// What storage drivers have put on the node.
-    pub drivers: &'a Directories,
-    /// The pod's uid.
+    /// The directories of CSI volumes.
+    pub drivers: &'a KubeletDirectories,
     pub uid: &'a str,
 }
 
-/// Makes all volumes of a pod; those that exist are kept. Blocking, on a thread of a runtime.
+/// Sets up all of a pod's volumes, reusing those that exist. Blocking; must run on a runtime's thread.
 pub fn prepare(
     directory: &Path,
     node: &VolumeRoots<'_>,
     desired: &Desired,
-    around: &Surroundings<'_>,
+    downward_api: &DownwardApiContext<'_>,
 ) -> Result<(), VolumeError> {
     for volume in desired.spec().volumes.iter().flatten() {
         let path = directory.join(&volume.name);
         match location(&desired.pod, volume, &desired.references) {
-            None => prepare_one(&path, volume, desired, around)?,
+            None => prepare_one(&path, volume, desired, downward_api)?,
             Some(Ok(location)) => claimed::prepare(&path, &volume.name, &location, node, desired.spec())?,
             Some(Err(source)) => return Err(VolumeError::Claim { volume: volume.name.clone(), source }),
         }
     }
-    shown::show(directory, node, desired);
+    kubelet_paths::expose(directory, node, desired);
     Ok(())
 }
 
-/// Creates a volume in memory again, of which nothing is left on the node. Blocking, on a thread of a runtime.
+/// Recreates a tmpfs volume of which nothing is left on the node. Blocking; must run on a runtime's thread.
 pub(crate) fn recreate(
     directory: &Path,
     node: &VolumeRoots<'_>,
     volume: &Volume,
     desired: &Desired,
-    around: &Surroundings<'_>,
+    downward_api: &DownwardApiContext<'_>,
 ) -> Result<(), VolumeError> {
-    prepare_one(&directory.join(&volume.name), volume, desired, around)?;
-    // Other programs would go on seeing the old one.
-    shown::hide(directory)?;
-    shown::show(directory, node, desired);
+    prepare_one(&directory.join(&volume.name), volume, desired, downward_api)?;
+    // Otherwise other software would keep seeing the old one.
+    kubelet_paths::unexpose(directory)?;
+    kubelet_paths::expose(directory, node, desired);
     Ok(())
 }
 
-/// Where the container `id` has the volumes that its image declares: beside the pod's volumes, whose names have no dot.
+/// Returns the directory for the volumes that the image of container `id` declares. It is next to the pod's volumes,
+/// whose names cannot contain a dot.
 pub(crate) fn image_scratch(directory: &Path, id: &str) -> PathBuf {
     directory.join(".image").join(id)
 }
 
-/// Unmounts all that is in the directory of a pod's volumes, and what shows them elsewhere, so that the directory can be removed. Blocking.
-pub fn take_down(directory: &Path) -> Result<(), VolumeError> {
-    shown::hide(directory)?;
+/// Unmounts everything in a pod's volumes directory, and its bind mounts elsewhere, so that the directory can be
+/// removed. Blocking.
+pub fn tear_down(directory: &Path) -> Result<(), VolumeError> {
+    kubelet_paths::unexpose(directory)?;
     unmount_below(directory)
 }
 
-/// Renews what volumes show of ConfigMaps, Secrets and tokens. What has vanished stays as it was. Blocking.
-pub fn refresh(directory: &Path, desired: &Desired, around: &Surroundings<'_>) -> Result<(), VolumeError> {
-    // An optional source that is only unknown would count as deleted, and its files be removed.
+/// Updates the contents of ConfigMap, Secret and token volumes. A volume whose source has disappeared is left
+/// unchanged. Blocking.
+pub fn refresh(directory: &Path, desired: &Desired, downward_api: &DownwardApiContext<'_>) -> Result<(), VolumeError> {
+    // An optional source that is merely not known yet would count as deleted, and its files would be removed.
     if desired.references.are_awaited(&desired.pod) {
         return Ok(());
     }
     let group = group(desired);
     for volume in desired.spec().volumes.iter().flatten().filter(|volume| is_rendered(volume)) {
-        // Another program has unmounted it: the secret would be written to the disk.
+        // Another process has unmounted it, so the secret would be written to disk.
         if is_secret(volume) && !mounts::is_mount(&directory.join(&volume.name)) {
             continue;
         }
-        if let Ok(files) = render(volume, &desired.references, around) {
+        if let Ok(files) = render(volume, &desired.references, downward_api) {
             let mount_points = mount_points(desired.spec(), &volume.name);
             let written = atomic::write(&directory.join(&volume.name), &files, group, &mount_points);
-            written.map_err(|error| error.of_volume(&volume.name))?;
+            written.map_err(|error| error.into_volume_error(&volume.name))?;
         }
     }
     Ok(())
 }
 
-/// The group that the pod's volumes belong to.
+/// Returns the pod's `fsGroup`.
 fn group(desired: &Desired) -> Option<u32> {
     let group = desired.spec().security_context.as_ref().and_then(|context| context.fs_group);
     group.and_then(|group| u32::try_from(group).ok())
 }
 
-fn prepare_one(path: &Path, volume: &Volume, desired: &Desired, around: &Surroundings<'_>) -> Result<(), VolumeError> {
+fn prepare_one(
+    path: &Path,
+    volume: &Volume,
+    desired: &Desired,
+    downward_api: &DownwardApiContext<'_>,
+) -> Result<(), VolumeError> {
     if let Some(source) = &volume.host_path {
         return host_path::check(source, &volume.name);
     }
@@ -268,62 +242,62 @@ fn prepare_one(path: &Path, volume: &Volume, desired: &Desired, around: &Surroun
         return empty_dir(path, &volume.name, source, desired);
     }
     if volume.image.is_some() {
-        // The first container that wants it has the image fetched, and mounted here.
-        return Directory { path, volume: &volume.name }.create();
+        // The first container that uses it pulls the image and mounts it here.
+        return VolumeDir { path, volume: &volume.name }.create();
     }
     if !is_rendered(volume) {
-        let field = field_of(volume);
-        let instead = instead_of(&field);
-        return Err(VolumeError::Unserved { volume: volume.name.clone(), field, instead });
+        let field = source_field(volume);
+        let alternative = suggested_alternative(&field);
+        return Err(VolumeError::Unserved { volume: volume.name.clone(), field, instead: alternative });
     }
-    let files = render(volume, &desired.references, around)
+    let files = render(volume, &desired.references, downward_api)
         .map_err(|source| VolumeError::Files { volume: volume.name.clone(), source })?;
-    let directory = Directory { path, volume: &volume.name };
+    let directory = VolumeDir { path, volume: &volume.name };
     directory.create()?;
     if is_secret(volume) {
         mounts::mount_for_secrets(path, &volume.name, desired.spec())?;
     }
-    directory.open_to(0o755, group)?;
+    directory.set_permissions(0o755, group)?;
     let mount_points = mount_points(desired.spec(), &volume.name);
-    atomic::write(path, &files, group, &mount_points).map_err(|error| error.of_volume(&volume.name))
+    atomic::write(path, &files, group, &mount_points).map_err(|error| error.into_volume_error(&volume.name))
 }
 
 fn empty_dir(path: &Path, name: &str, source: &EmptyDirVolumeSource, desired: &Desired) -> Result<(), VolumeError> {
-    let directory = Directory { path, volume: name };
+    let directory = VolumeDir { path, volume: name };
     directory.create()?;
     let (medium, limit) = (source.medium.as_deref().unwrap_or_default(), source.size_limit.as_ref());
-    let pages = of_medium(medium, desired.spec());
+    let pages = page_size_for_medium(medium, desired.spec());
     match pages.map_err(|source| VolumeError::Medium { volume: name.to_owned(), source })? {
-        Some(page) => mount_huge_pages(path, name, page, limit.map(whole))?,
+        Some(page) => mount_huge_pages(path, name, page, limit.map(whole_units))?,
         None if medium == "Memory" => {
-            mounts::mount_tmpfs(path, name, memory_volume(limit, desired.spec()), 0o777)?;
+            mounts::mount_tmpfs(path, name, memory_volume_size(limit, desired.spec()), 0o777)?;
         }
         None => {}
     }
-    directory.open_to(0o777, group(desired))
+    directory.set_permissions(0o777, group(desired))
 }
 
-/// The memory that the containers of a pod share as files, made if it is not there. Blocking.
+/// Returns the pod's `/dev/shm` directory, creating it if necessary. Blocking.
 pub fn shared_memory(volumes: &Path) -> Result<PathBuf, VolumeError> {
     let path = volumes.join(SHARED_MEMORY);
-    Directory { path: &path, volume: SHARED_MEMORY }.create()?;
+    VolumeDir { path: &path, volume: SHARED_MEMORY }.create()?;
     mounts::mount_tmpfs(&path, SHARED_MEMORY, Some(64 << 20), 0o1777)?;
     Ok(path)
 }
 
-/// The directory of a volume, or what is mounted there.
-struct Directory<'a> {
+/// A volume's directory, or what is mounted there.
+struct VolumeDir<'a> {
     path: &'a Path,
     volume: &'a str,
 }
 
-impl Directory<'_> {
+impl VolumeDir<'_> {
     fn create(&self) -> Result<(), VolumeError> {
         std::fs::create_dir_all(self.path).map_err(self.failed("create"))
     }
 
-    /// With a group, all of it may write, and what is made there is the group's too.
-    fn open_to(&self, mode: u32, group: Option<u32>) -> Result<(), VolumeError> {
+    /// Sets the mode. With a group, its members may write, and new files inherit the group.
+    fn set_permissions(&self, mode: u32, group: Option<u32>) -> Result<(), VolumeError> {
         use std::os::unix::fs::PermissionsExt;
         if group.is_some() {
             std::os::unix::fs::chown(self.path, None, group).map_err(self.failed("change the group of"))?;

@@ -1,135 +1,139 @@
-//! Volumes on NFS servers.
+//! NFS volumes.
 //!
-//! A server that falls silent holds whoever touches its files, and nobody can make it let go. So the agent never touches them: programs of
-//! their own mount them, look at them and unmount them, and are given up at a deadline.
+//! Any access to an unresponsive NFS server blocks and cannot be interrupted. The agent therefore never touches these
+//! mounts itself: child processes mount, check and unmount them, and are abandoned after a timeout.
 //!
-//! They are mounted outside of the pods' directories, where links lead to them: whoever removes a pod's directory removes nothing on a
-//! server.
+//! The volumes are mounted outside the pod directories, which only hold symlinks to them, so removing a pod directory
+//! never deletes data on a server.
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
-use xebec_node_plan::nfs::NfsMount;
+use xebec_node_host::subprocess;
+use xebec_node_host::subprocess::SubprocessError;
+use xebec_node_plan::storage::nfs::NfsMount;
 
-use super::claimed::point;
-use crate::mount_table::{MOUNTS, MountTable};
-use crate::program::{self, ProgramError};
+use super::claimed::ensure_symlink;
+use crate::linux::mount_table::{MOUNTINFO, MountTable};
 
-/// A server that is well has answered by then, also if several versions of the protocol are tried.
-const MOUNT: Duration = Duration::from_secs(20);
-/// The same for one that has only to say that it is there.
-const ANSWER: Duration = Duration::from_secs(5);
-/// The mount is gone from the node at once. What is still to be written may keep the program longer.
-const UNMOUNT: Duration = Duration::from_secs(5);
+/// Long enough for a healthy server, even if several protocol versions are tried.
+const MOUNT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Long enough for a healthy server to answer a single request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The mount is detached from the node immediately, but pending writes may keep the process running for longer.
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A program, and the package that has it.
-type Program = (&'static str, &'static str);
+/// The name of an executable and of the package that provides it.
+type Executable = (&'static str, &'static str);
 
-/// A volume on a server cannot be used.
+/// Failure to mount, check or unmount an NFS volume.
 #[derive(Debug, thiserror::Error)]
 pub enum NfsError {
-    /// The kernel needs it to find servers.
-    #[error("this node lacks the program {0}, which comes with the package {1}")]
+    /// A required helper executable is not installed.
+    #[error("{0} is not installed on this node; install the package {1}")]
     Missing(&'static str, &'static str),
-    /// The server says nothing.
-    #[error("the NFS server does not answer")]
+    /// A command timed out.
+    #[error("the NFS server is not responding")]
     Silent,
-    /// A program has failed, and said why.
+    /// A command failed with this error output.
     #[error("{0}")]
     Refused(String),
-    /// It is mounted and should not be, or the other way round, and nobody has complained.
-    #[error("{0} has ended well, but to no effect")]
+    /// A command reported no error, but the mount state did not change.
+    #[error("{0} succeeded but had no effect")]
     Unmoved(&'static str),
-    /// The node's own files.
-    #[error("cannot prepare the place on the node: {0}")]
+    /// An I/O error on the node's own file system.
+    #[error("cannot prepare the mount point on the node: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Mounts a volume, unless that is done, and has `link` lead to it.
-pub async fn mount(wanted: &NfsMount, at: &Path, link: &Path) -> Result<(), NfsError> {
-    if !is_mounted(at)? {
-        std::fs::create_dir_all(at)?;
-        let program = ("mount.nfs", "nfs-common or nfs-utils");
-        let complaint = run(program, &wanted.arguments(at), MOUNT).await?;
-        if !is_mounted(at)? {
-            return Err(complaint.map_or(NfsError::Unmoved(program.0), NfsError::Refused));
+/// Mounts a volume unless it is already mounted, and points `link` at it.
+pub async fn mount(spec: &NfsMount, mount_point: &Path, link: &Path) -> Result<(), NfsError> {
+    if !is_mounted(mount_point)? {
+        std::fs::create_dir_all(mount_point)?;
+        let executable = ("mount.nfs", "nfs-common or nfs-utils");
+        let stderr = run(executable, &spec.arguments(mount_point), MOUNT_TIMEOUT).await?;
+        if !is_mounted(mount_point)? {
+            return Err(stderr.map_or(NfsError::Unmoved(executable.0), NfsError::Refused));
         }
     }
     link.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-    Ok(point(link, at)?)
+    Ok(ensure_symlink(link, mount_point)?)
 }
 
-/// Mounts once more, at the directory `place`, the volume that is mounted at `at`.
-pub(super) async fn show(at: &Path, place: &Path) -> Result<(), NfsError> {
-    let program = ("mount", "util-linux");
-    // Shared, it could not be taken away without asking the server.
-    let arguments: [OsString; 4] = ["--bind".into(), "--make-private".into(), at.into(), place.into()];
-    let complaint = match is_mounted(at)? {
-        true => run(program, &arguments, ANSWER).await?,
+/// Bind-mounts the volume that is mounted at `mount_point` to the directory `target`.
+pub(super) async fn bind_mount(mount_point: &Path, target: &Path) -> Result<(), NfsError> {
+    let executable = ("mount", "util-linux");
+    // A shared mount could not be unmounted without contacting the server.
+    let arguments: [OsString; 4] = ["--bind".into(), "--make-private".into(), mount_point.into(), target.into()];
+    let stderr = match is_mounted(mount_point)? {
+        true => run(executable, &arguments, RESPONSE_TIMEOUT).await?,
         false => None,
     };
-    match is_mounted(place)? {
+    match is_mounted(target)? {
         true => Ok(()),
-        false => Err(complaint.map_or(NfsError::Unmoved(program.0), NfsError::Refused)),
+        false => Err(stderr.map_or(NfsError::Unmoved(executable.0), NfsError::Refused)),
     }
 }
 
-/// Whether the server answers, if a volume is mounted there.
-pub async fn check(at: &Path) -> Result<(), NfsError> {
-    if is_mounted(at)? {
-        // What is found does not matter.
-        run(("stat", "coreutils"), &["-f".into(), at.into()], ANSWER).await?;
+/// Checks that the server responds, if a volume is mounted at `mount_point`.
+pub async fn check(mount_point: &Path) -> Result<(), NfsError> {
+    if is_mounted(mount_point)? {
+        // The output does not matter.
+        run(("stat", "coreutils"), &["-f".into(), mount_point.into()], RESPONSE_TIMEOUT).await?;
     }
     Ok(())
 }
 
-/// Unmounts what is below a directory, and removes it.
+/// Unmounts everything below a directory and removes the directory.
 pub async fn unmount(directory: &Path) -> Result<(), NfsError> {
     let directory = match directory.canonicalize() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         found => found?,
     };
-    for path in MountTable::read(Path::new(MOUNTS))?.below(&directory).iter().rev() {
-        let program = ("umount", "util-linux");
-        let complaint = match run(program, &["-l".into(), path.into()], UNMOUNT).await {
+    for path in MountTable::read(Path::new(MOUNTINFO))?.below(&directory).iter().rev() {
+        let executable = ("umount", "util-linux");
+        let stderr = match run(executable, &["-l".into(), path.into()], UNMOUNT_TIMEOUT).await {
             Err(NfsError::Silent) => None,
-            ended => ended?,
+            result => result?,
         };
         if is_mounted(path)? {
-            return Err(complaint.map_or(NfsError::Unmoved(program.0), NfsError::Refused));
+            return Err(stderr.map_or(NfsError::Unmoved(executable.0), NfsError::Refused));
         }
     }
-    // Only mount points lie here. Should there be anything else, it stays.
+    // The directory should contain only mount points. Anything else is left in place.
     for entry in std::fs::read_dir(&directory)? {
         std::fs::remove_dir(entry?.path())?;
     }
     Ok(std::fs::remove_dir(directory)?)
 }
 
-/// By the kernel's table: whoever looks at the place itself waits for the server.
-fn is_mounted(at: &Path) -> io::Result<bool> {
-    let (Some(parent), Some(name)) = (at.parent(), at.file_name()) else { return Ok(false) };
+/// Whether `mount_point` is in the kernel's mount table. Accessing the path itself could block on the server.
+fn is_mounted(mount_point: &Path) -> io::Result<bool> {
+    let (Some(parent), Some(name)) = (mount_point.parent(), mount_point.file_name()) else { return Ok(false) };
     match parent.canonicalize() {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         parent => {
-            let at = parent?.join(name);
-            Ok(MountTable::read(Path::new(MOUNTS))?.has(&at))
+            let mount_point = parent?.join(name);
+            Ok(MountTable::read(Path::new(MOUNTINFO))?.is_mount_point(&mount_point))
         }
     }
 }
 
-/// Runs a program; gives its complaint if it fails. One that is not done in time is killed, and ends when the kernel lets it.
-async fn run(program: Program, arguments: &[OsString], patience: Duration) -> Result<Option<String>, NfsError> {
-    let mut command = program::command(program.0);
+/// Runs a command and returns its error output if it fails. On timeout the process is killed; it exits when the kernel
+/// allows.
+async fn run(executable: Executable, arguments: &[OsString], timeout: Duration) -> Result<Option<String>, NfsError> {
+    let mut command = subprocess::command(executable.0);
     command.args(arguments);
-    let ended = program::run(command, &[], patience).await.map_err(|error| match error {
-        ProgramError::Start(error) if error.kind() == ErrorKind::NotFound => NfsError::Missing(program.0, program.1),
-        ProgramError::Start(error) | ProgramError::Io(error) => NfsError::Io(error),
-        ProgramError::Silent(_) => NfsError::Silent,
+    let result = subprocess::run(command, &[], timeout).await.map_err(|error| match error {
+        SubprocessError::Start(error) if error.kind() == ErrorKind::NotFound => {
+            NfsError::Missing(executable.0, executable.1)
+        }
+        SubprocessError::Start(error) | SubprocessError::Io(error) => NfsError::Io(error),
+        SubprocessError::Timeout(_) => NfsError::Silent,
     })?;
-    Ok((!ended.status.success()).then(|| ended.complaint()))
+    Ok((!result.status.success()).then(|| result.stderr_text()))
 }
 
 #[cfg(test)]
@@ -142,18 +146,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_program_is_named_if_it_lacks_and_given_up_if_it_hangs() {
+    async fn missing_executable_is_named_and_hung_command_times_out() {
         let short = Duration::from_millis(50);
-        let lacking = run(("mount.nowhere", "nowhere-utils"), &[], MOUNT).await.unwrap_err().to_string();
-        assert!(lacking.contains("mount.nowhere") && lacking.contains("nowhere-utils"), "{lacking}");
+        let message = run(("mount.nowhere", "nowhere-utils"), &[], MOUNT_TIMEOUT).await.unwrap_err().to_string();
+        assert!(message.contains("mount.nowhere") && message.contains("nowhere-utils"), "{message}");
         assert!(matches!(run(("sleep", "coreutils"), &["60".into()], short).await, Err(NfsError::Silent)));
-        let words = ["-c", "echo access denied >&2; exit 32"].map(OsString::from);
-        assert_eq!(run(("sh", ""), &words, MOUNT).await.unwrap().as_deref(), Some("access denied"));
-        assert_eq!(run(("true", ""), &[], MOUNT).await.unwrap(), None);
+        let arguments = ["-c", "echo access denied >&2; exit 32"].map(OsString::from);
+        assert_eq!(run(("sh", ""), &arguments, MOUNT_TIMEOUT).await.unwrap().as_deref(), Some("access denied"));
+        assert_eq!(run(("true", ""), &[], MOUNT_TIMEOUT).await.unwrap(), None);
     }
 
     #[tokio::test]
-    async fn nothing_but_mount_points_is_removed() {
+    async fn unmount_removes_only_empty_mount_points() {
         let node = tempfile::tempdir().unwrap();
         let pod = node.path().join("u1");
         unmount(&pod).await.unwrap();
@@ -168,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_mounted_is_unmounted_and_stays_what_it_is() {
+    fn unmount_preserves_the_data_on_the_server() {
         if !nix::unistd::geteuid().is_root() {
             skip::because("root");
             return;
         }
         let node = tempfile::tempdir().unwrap();
         let pod = node.path().join("u1");
-        let (server, data, node_shows) = (node.path().join("server"), pod.join("data"), node.path().join("shown"));
+        let (server, data, kubelet_dir) = (node.path().join("server"), pod.join("data"), node.path().join("shown"));
         [&server, &data].into_iter().for_each(|path| std::fs::create_dir_all(path).unwrap());
         let work = move || {
             unshare(CloneFlags::CLONE_NEWNS).unwrap();
@@ -187,13 +191,16 @@ mod tests {
             assert!(is_mounted(&data).unwrap());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(check(&data)).unwrap();
-            let shown = node_shows.join("data");
-            std::fs::create_dir_all(&shown).unwrap();
-            runtime.block_on(show(&data, &shown)).unwrap();
-            assert!(shown.join("file").exists());
-            detach_below(&node_shows).unwrap();
-            std::fs::remove_dir(&shown).unwrap();
-            assert!(matches!(runtime.block_on(show(&server.join("nothing"), &shown)), Err(NfsError::Unmoved(_))));
+            let bind_target = kubelet_dir.join("data");
+            std::fs::create_dir_all(&bind_target).unwrap();
+            runtime.block_on(bind_mount(&data, &bind_target)).unwrap();
+            assert!(bind_target.join("file").exists());
+            detach_below(&kubelet_dir).unwrap();
+            std::fs::remove_dir(&bind_target).unwrap();
+            assert!(matches!(
+                runtime.block_on(bind_mount(&server.join("nothing"), &bind_target)),
+                Err(NfsError::Unmoved(_))
+            ));
             runtime.block_on(unmount(&pod)).unwrap();
             assert!(!pod.exists() && server.join("file").exists());
         };

@@ -1,4 +1,4 @@
-//! `fsGroup` of volumes that hold files already: all of them belong to the group, which may read and write them.
+//! Applies `fsGroup` to volumes that already contain files: the group owns every file and may read and write it.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -7,38 +7,39 @@ use std::path::Path;
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, MetadataExt};
 
-use super::sub_path::by_descriptor;
-use super::walk::each_below;
+use crate::linux::walk::fd_path;
+use crate::linux::walk::walk_tree;
 
-const FILE: u32 = 0o660;
-/// What is made in a directory belongs to its group.
-const DIRECTORY: u32 = 0o2770;
+const FILE_MODE: u32 = 0o660;
+/// Includes setgid, so that new files inherit the directory's group.
+const DIRECTORY_MODE: u32 = 0o2770;
 
-/// Gives a volume to a group. With `only_if_root_differs`, not if its own directory belongs to the group already. Blocking.
-pub(super) fn give(volume: &Path, group: u32, only_if_root_differs: bool) -> io::Result<()> {
+/// Changes the group of all files in a volume. With `only_if_root_differs`, does nothing if the volume's root already
+/// has that group and mode. Blocking.
+pub(super) fn set_group(volume: &Path, group: u32, only_if_root_differs: bool) -> io::Result<()> {
     let root = Dir::open_ambient_dir(volume, ambient_authority())?;
-    let own = root.dir_metadata()?;
-    if only_if_root_differs && own.gid() == group && own.mode() & DIRECTORY == DIRECTORY {
+    let root_metadata = root.dir_metadata()?;
+    if only_if_root_differs && root_metadata.gid() == group && root_metadata.mode() & DIRECTORY_MODE == DIRECTORY_MODE {
         return Ok(());
     }
-    each_below(&root, |path, metadata| {
-        let mode = if metadata.is_dir() { DIRECTORY } else { FILE };
+    walk_tree(&root, |path, metadata| {
+        let mode = if metadata.is_dir() { DIRECTORY_MODE } else { FILE_MODE };
         if !metadata.is_symlink() {
-            change(path, metadata.gid(), metadata.mode(), (group, mode))?;
+            set_group_and_mode(path, metadata.gid(), metadata.mode(), (group, mode))?;
         }
         Ok(true)
     })?;
-    // Last, so that what was interrupted begins anew.
-    change(&by_descriptor(&root), own.gid(), own.mode(), (group, DIRECTORY))
+    // Change the root last, so that an interrupted run is repeated.
+    set_group_and_mode(&fd_path(&root), root_metadata.gid(), root_metadata.mode(), (group, DIRECTORY_MODE))
 }
 
-fn change(path: &Path, has_group: u32, has_mode: u32, (group, mode): (u32, u32)) -> io::Result<()> {
-    if has_group != group {
+fn set_group_and_mode(path: &Path, current_group: u32, current_mode: u32, (group, mode): (u32, u32)) -> io::Result<()> {
+    if current_group != group {
         std::os::unix::fs::chown(path, None, Some(group))?;
     }
-    // A change of the group may have taken bits away.
-    if has_group != group || has_mode & mode != mode {
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode((has_mode | mode) & 0o7777))?;
+    // Changing the group may have cleared mode bits.
+    if current_group != group || current_mode & mode != mode {
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode((current_mode | mode) & 0o7777))?;
     }
     Ok(())
 }
@@ -51,13 +52,13 @@ mod tests {
 
     use super::*;
 
-    fn stands(path: &Path) -> (u32, u32) {
+    fn group_and_mode(path: &Path) -> (u32, u32) {
         let metadata = std::fs::symlink_metadata(path).unwrap();
         (metadata.gid(), metadata.mode() & 0o7777)
     }
 
     #[test]
-    fn files_of_a_volume_are_given_to_the_group_and_what_links_lead_to_is_not() {
+    fn fs_group_applies_to_files_but_not_to_symlink_targets() {
         let node = tempfile::tempdir().unwrap();
         let (volume, secret) = (node.path().join("volume"), node.path().join("secret"));
         std::fs::create_dir_all(volume.join("deep/er")).unwrap();
@@ -66,31 +67,31 @@ mod tests {
             std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
         }
         symlink(&secret, volume.join("deep/link")).unwrap();
-        let untouched = stands(&secret);
+        let untouched = group_and_mode(&secret);
         let group = if nix::unistd::geteuid().is_root() {
             4711
         } else {
             skip::because("root");
             nix::unistd::getegid().as_raw()
         };
-        give(&volume, group, false).unwrap();
-        assert_eq!(stands(&volume.join("deep/er/file")), (group, 0o660));
-        assert_eq!(stands(&volume.join("deep/er")), (group, 0o2775));
-        assert_eq!(stands(&volume), (group, 0o2775));
-        assert_eq!(stands(&secret), untouched);
+        set_group(&volume, group, false).unwrap();
+        assert_eq!(group_and_mode(&volume.join("deep/er/file")), (group, 0o660));
+        assert_eq!(group_and_mode(&volume.join("deep/er")), (group, 0o2775));
+        assert_eq!(group_and_mode(&volume), (group, 0o2775));
+        assert_eq!(group_and_mode(&secret), untouched);
     }
 
     #[test]
-    fn a_volume_that_is_the_groups_already_is_looked_through_only_if_asked() {
+    fn on_root_mismatch_skips_a_volume_whose_root_matches() {
         let volume = tempfile::tempdir().unwrap();
         let group = nix::unistd::getegid().as_raw();
-        give(volume.path(), group, true).unwrap();
+        set_group(volume.path(), group, true).unwrap();
         let file = volume.path().join("file");
         std::fs::write(&file, "x").unwrap();
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
-        give(volume.path(), group, true).unwrap();
-        assert_eq!(stands(&file), (group, 0o600));
-        give(volume.path(), group, false).unwrap();
-        assert_eq!(stands(&file), (group, 0o660));
+        set_group(volume.path(), group, true).unwrap();
+        assert_eq!(group_and_mode(&file), (group, 0o600));
+        set_group(volume.path(), group, false).unwrap();
+        assert_eq!(group_and_mode(&file), (group, 0o660));
     }
 }

@@ -1,10 +1,10 @@
-//! Parts of volumes that containers see instead of the whole.
+//! `subPath` mounts.
 //!
-//! Containers that share a volume can change what a name in it leads to at any moment. So a part is opened through the open volume,
-//! from which no link leads out, and what was opened is mounted at a place of the agent's own, which the container is given.
+//! Containers that share a volume can change what a path in it resolves to at any time. The subPath is therefore opened
+//! through a directory handle that symlinks cannot escape, and the open descriptor is bind-mounted at a path that the
+//! agent owns. The container mounts that path.
 
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
@@ -13,20 +13,21 @@ use cap_std::fs::{Dir, File, MetadataExt, OpenOptions, OpenOptionsExt};
 use nix::mount::{MsFlags, mount};
 
 use super::{VolumeError, unmount_below};
-use crate::removal::remove_tree;
+use crate::linux::removal::remove_tree;
+use crate::linux::walk::fd_path;
 
-/// Beside the volumes, whose names have no dot: whoever takes them down takes these down too.
+/// A sibling of the volumes, whose names contain no dot. Tearing down the volumes also tears down these mounts.
 const DIRECTORY: &str = ".subpaths";
 
-/// Where the parts that one container sees are mounted.
+/// The directory that holds one container's subPath mounts.
 pub(super) struct SubPaths {
     directory: PathBuf,
 }
 
 impl SubPaths {
-    /// Those of a container's next instance. One that runs keeps what it has.
-    pub(super) fn of(volumes: &Path, container: &str) -> Result<SubPaths, VolumeError> {
-        let sub_paths = SubPaths::there(volumes, container);
+    /// Clears the directory for the container's next instance. A running instance keeps its mounts.
+    pub(super) fn reset(volumes: &Path, container: &str) -> Result<SubPaths, VolumeError> {
+        let sub_paths = SubPaths::existing(volumes, container);
         unmount_below(&sub_paths.directory)?;
         match remove_tree(&sub_paths.directory) {
             Ok(()) => Ok(sub_paths),
@@ -37,28 +38,28 @@ impl SubPaths {
         }
     }
 
-    /// The same with what was mounted there for that instance already.
-    pub(super) fn there(volumes: &Path, container: &str) -> SubPaths {
+    /// Like [`SubPaths::reset`], but keeps what is already mounted for that instance.
+    pub(super) fn existing(volumes: &Path, container: &str) -> SubPaths {
         SubPaths { directory: volumes.join(DIRECTORY).join(container) }
     }
 
-    /// Mounts the part `path` of the volume at `root`, as the container's mount of this number; gives the place.
+    /// Mounts the subPath `path` of the volume at `root` as the container's mount `number`. Returns the mount point.
     pub(super) fn mount(&self, number: usize, root: &Path, path: &str, volume: &str) -> Result<PathBuf, VolumeError> {
         let failed =
             |source| VolumeError::Io { volume: volume.to_owned(), operation: "mount", path: root.join(path), source };
-        let part = open(root, path).map_err(failed)?;
-        let part = part.ok_or_else(|| VolumeError::Path { volume: volume.to_owned(), path: path.to_owned() })?;
-        self.bind(&part, &number.to_string()).map_err(failed)
+        let file = open(root, path).map_err(failed)?;
+        let file = file.ok_or_else(|| VolumeError::Path { volume: volume.to_owned(), path: path.to_owned() })?;
+        self.bind(&file, &number.to_string()).map_err(failed)
     }
 
-    fn bind(&self, part: &File, name: &str) -> io::Result<PathBuf> {
-        let target = self.make(name, part.metadata()?.is_dir())?;
-        mount(Some(&by_descriptor(part)), &target, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)?;
+    fn bind(&self, file: &File, name: &str) -> io::Result<PathBuf> {
+        let target = self.create_if_missing(name, file.metadata()?.is_dir())?;
+        mount(Some(&fd_path(file)), &target, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)?;
         Ok(target)
     }
 
-    /// Makes a place where a directory can be mounted, or a file.
-    pub(super) fn make(&self, name: &str, is_directory: bool) -> io::Result<PathBuf> {
+    /// Creates a mount point for a directory or a file.
+    pub(super) fn create_if_missing(&self, name: &str, is_directory: bool) -> io::Result<PathBuf> {
         let target = self.directory.join(name);
         std::fs::create_dir_all(&self.directory)?;
         if is_directory {
@@ -70,23 +71,24 @@ impl SubPaths {
     }
 }
 
-/// Opens a part of a volume, made a directory like the volume's own if nothing is there. Absent: it is not within the volume.
+/// Opens a subPath. If it does not exist, creates it as a directory with the group and mode of the volume's root.
+/// Returns `None` if it is not inside the volume.
 fn open(root: &Path, path: &str) -> io::Result<Option<File>> {
-    if !Path::new(path).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+    if !Path::new(path).components().all(|component| matches!(component, Component::Normal(_) | Component::CurDir)) {
         return Ok(None);
     }
     let root = root.canonicalize()?;
     let volume = Dir::open_ambient_dir(&root, ambient_authority())?;
     let mut inner = PathBuf::from(".");
-    for part in Path::new(path).components() {
-        inner.push(part);
-        match make(&volume, &inner) {
-            // Nothing is there, and nothing can be.
+    for component in Path::new(path).components() {
+        inner.push(component);
+        match create_if_missing(&volume, &inner) {
+            // The path does not exist and cannot be created.
             Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => return Ok(None),
-            made => made?,
+            created => created?,
         }
-        // Where links lead is looked up by name, so that an absolute one may lead to another part of the volume. Should it be
-        // changed now, what is opened is within the volume all the same.
+        // Symlinks are resolved by path, so that an absolute one may point elsewhere in the volume. If one changes
+        // after this check, the open is still confined to the volume.
         match root.join(&inner).canonicalize()?.strip_prefix(&root) {
             Ok(resolved) => inner = Path::new(".").join(resolved),
             Err(_) => return Ok(None),
@@ -95,27 +97,22 @@ fn open(root: &Path, path: &str) -> io::Result<Option<File>> {
     volume.open_with(&inner, OpenOptions::new().read(true).custom_flags(libc::O_PATH)).map(Some)
 }
 
-/// A name for what is open, whatever becomes of the one by which it was opened.
-pub(super) fn by_descriptor(open: &impl AsRawFd) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", open.as_raw_fd()))
-}
-
-/// Makes a directory, unless something is there.
-fn make(volume: &Dir, path: &Path) -> io::Result<()> {
+/// Creates a directory, unless the path exists.
+fn create_if_missing(volume: &Dir, path: &Path) -> io::Result<()> {
     match volume.symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         other => return other.map(|_| ()),
     }
     volume.create_dir(path)?;
-    let own = volume.dir_metadata()?;
-    let made = volume.open_dir(path)?;
-    let made = by_descriptor(&made);
-    match std::os::unix::fs::chown(&made, None, Some(own.gid())) {
-        // To most NFS servers, root is a stranger. Groups are their own affair.
+    let root_metadata = volume.dir_metadata()?;
+    let created = volume.open_dir(path)?;
+    let created = fd_path(&created);
+    match std::os::unix::fs::chown(&created, None, Some(root_metadata.gid())) {
+        // Most NFS servers squash root and manage groups themselves.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
         changed => changed?,
     }
-    std::fs::set_permissions(&made, std::fs::Permissions::from_mode(own.mode() & 0o2777))
+    std::fs::set_permissions(&created, std::fs::Permissions::from_mode(root_metadata.mode() & 0o2777))
 }
 
 #[cfg(test)]
@@ -125,12 +122,12 @@ mod tests {
 
     use super::*;
 
-    fn resolved(part: &File) -> PathBuf {
-        std::fs::read_link(by_descriptor(part)).unwrap()
+    fn resolved(file: &File) -> PathBuf {
+        std::fs::read_link(fd_path(file)).unwrap()
     }
 
     #[test]
-    fn parts_stay_within_their_volume() {
+    fn sub_paths_cannot_escape_the_volume() {
         let volume = tempfile::tempdir().unwrap();
         let root = volume.path().canonicalize().unwrap();
         symlink("/etc", root.join("out")).unwrap();
@@ -146,11 +143,11 @@ mod tests {
         for path in ["../x", "/etc", "out", "out/passwd", "up", "up/x"] {
             check(path, None);
         }
-        assert_eq!(std::fs::read_dir(&root).unwrap().count(), 4, "nothing else was made");
+        assert_eq!(std::fs::read_dir(&root).unwrap().count(), 4, "nothing else was created");
     }
 
     #[test]
-    fn directories_that_are_made_are_like_their_volume() {
+    fn created_directories_inherit_the_volume_mode() {
         let volume = tempfile::tempdir().unwrap();
         std::fs::set_permissions(volume.path(), std::fs::Permissions::from_mode(0o2777)).unwrap();
         open(volume.path(), "a/b").unwrap().unwrap();
@@ -159,9 +156,9 @@ mod tests {
         }
     }
 
-    /// A container that shares the volume swaps a directory for a link while another container starts.
+    /// A container that shares the volume swaps a directory for a symlink while another container starts.
     #[test]
-    fn a_name_that_changes_leads_to_no_file_of_the_node() {
+    fn symlink_race_cannot_reach_node_files() {
         let node = tempfile::tempdir().unwrap();
         let (volume, secret) = (node.path().join("volume"), node.path().join("secret"));
         for directory in [volume.join("x"), secret.clone()] {
@@ -178,16 +175,16 @@ mod tests {
     }
 
     fn swap_until(stop: &AtomicBool, volume: &Path) {
-        let at = nix::fcntl::AT_FDCWD;
+        let cwd_fd = nix::fcntl::AT_FDCWD;
         while !stop.load(Ordering::Relaxed) {
             let flags = nix::fcntl::RenameFlags::RENAME_EXCHANGE;
-            nix::fcntl::renameat2(at, &volume.join("x"), at, &volume.join("link"), flags).unwrap();
+            nix::fcntl::renameat2(cwd_fd, &volume.join("x"), cwd_fd, &volume.join("link"), flags).unwrap();
         }
     }
 
-    /// What stands in a file of the volume, if it was found there.
+    /// Returns the contents of a file in the volume, if it could be opened.
     fn read(volume: &Path, name: &str) -> Option<String> {
         let part = open(volume, name).ok()??;
-        Some(std::fs::read_to_string(by_descriptor(&part)).unwrap())
+        Some(std::fs::read_to_string(fd_path(&part)).unwrap())
     }
 }

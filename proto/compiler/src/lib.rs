@@ -1,7 +1,9 @@
-//! Makes clients and servers of `.proto` files, under the name of the crate that containerd-client's build script asks for.
+//! Generates gRPC clients and servers from `.proto` files. Replaces `tonic-prost-build`, which containerd-client's
+//! build script depends on.
 //!
-//! That crate runs an installed `protoc`, and whoever builds Xebec would need one. Here protox reads the files, and the same crates as
-//! there write the code. The workspace's `[patch]` puts this one in its place. cargo allows one of the name, so our interfaces use it too.
+//! The upstream crate runs `protoc`, which would have to be installed to build Xebec. This crate parses the files with
+//! protox and uses the same code generators as upstream. The workspace's `[patch]` section substitutes it. Cargo allows
+//! only one crate of this name, so Xebec's own protocols use it too.
 
 use std::io;
 use std::path::Path;
@@ -11,33 +13,33 @@ pub use prost_build::Config;
 use prost_types::FileDescriptorSet;
 use tonic_build::CodeGenBuilder;
 
-/// By which the code of a service, which is a module of its own, finds the messages.
-const MESSAGES: &str = "super";
+/// Path from a service's generated module to the message types.
+const MESSAGES_PATH: &str = "super";
 
-/// What is to be made.
+/// Code generation options.
 pub struct Builder {
     servers: bool,
 }
 
-/// Clients and servers of all services.
+/// Returns a builder that generates clients and servers for all services.
 pub fn configure() -> Builder {
     Builder { servers: true }
 }
 
 impl Builder {
-    /// Whether servers are made too.
+    /// Sets whether servers are generated.
     #[must_use]
     pub fn build_server(self, enable: bool) -> Builder {
         Builder { servers: enable }
     }
 
-    /// Writes the code of these files, and of those that they import, to `OUT_DIR`.
+    /// Generates code for `protos` and their imports in `OUT_DIR`.
     pub fn compile_with_config<P: AsRef<Path>>(self, config: Config, protos: &[P], includes: &[P]) -> io::Result<()> {
         let descriptors = protox::compile(protos, includes).map_err(|error| io::Error::other(error.to_string()))?;
         self.compile_fds_with_config(descriptors, config)
     }
 
-    /// The same of what was read already.
+    /// Generates code from already parsed file descriptors.
     pub fn compile_fds_with_config(self, descriptors: FileDescriptorSet, mut config: Config) -> io::Result<()> {
         config.service_generator(Box::new(self)).compile_fds(descriptors)
     }
@@ -46,20 +48,20 @@ impl Builder {
 impl prost_build::ServiceGenerator for Builder {
     fn generate(&mut self, service: prost_build::Service, code: &mut String) {
         let methods = service.methods.iter().cloned().map(Method).collect();
-        let service = Service { described: service, methods };
+        let service = Service { descriptor: service, methods };
         let generator = CodeGenBuilder::new();
-        let mut tokens = generator.generate_client(&service, MESSAGES);
+        let mut tokens = generator.generate_client(&service, MESSAGES_PATH);
         if self.servers {
-            tokens.extend(generator.generate_server(&service, MESSAGES));
+            tokens.extend(generator.generate_server(&service, MESSAGES_PATH));
         }
-        let file = syn::parse2(tokens).expect("tonic writes Rust");
+        let file = syn::parse2(tokens).expect("tonic generates valid Rust");
         code.push_str(&prettyplease::unparse(&file));
     }
 }
 
-/// A service as prost describes it, for tonic.
+/// Adapts a prost service description to tonic.
 struct Service {
-    described: prost_build::Service,
+    descriptor: prost_build::Service,
     methods: Vec<Method>,
 }
 
@@ -70,15 +72,15 @@ impl tonic_build::Service for Service {
     type Method = Method;
 
     fn name(&self) -> &str {
-        &self.described.name
+        &self.descriptor.name
     }
 
     fn package(&self) -> &str {
-        &self.described.package
+        &self.descriptor.package
     }
 
     fn identifier(&self) -> &str {
-        &self.described.proto_name
+        &self.descriptor.proto_name
     }
 
     fn methods(&self) -> &[Method] {
@@ -86,7 +88,7 @@ impl tonic_build::Service for Service {
     }
 
     fn comment(&self) -> &[String] {
-        &self.described.comments.leading
+        &self.descriptor.comments.leading
     }
 }
 
@@ -122,22 +124,23 @@ impl tonic_build::Method for Method {
     }
 
     fn request_response_name(&self, messages: &str, _: bool) -> (TokenStream, TokenStream) {
-        (named(messages, &self.0.input_type), named(messages, &self.0.output_type))
+        (message_type_path(messages, &self.0.input_type), message_type_path(messages, &self.0.output_type))
     }
 }
 
-/// A message's type as a service's module names it. Empty ones are `()`, and those that everybody knows have paths from the root.
-fn named(messages: &str, message: &str) -> TokenStream {
-    let is_whole = message == "()" || message.starts_with("::");
-    let name = if is_whole { message.to_owned() } else { format!("{messages}::{message}") };
-    name.parse().expect("prost names types in Rust")
+/// Returns the path of a message type as seen from a service's module. Empty messages are `()`, and well-known types
+/// have absolute paths.
+fn message_type_path(messages: &str, message: &str) -> TokenStream {
+    let is_absolute = message == "()" || message.starts_with("::");
+    let name = if is_absolute { message.to_owned() } else { format!("{messages}::{message}") };
+    name.parse().expect("prost generates valid Rust type names")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const HARBOUR: &str = r#"
+    const SAMPLE_PROTO: &str = r#"
         syntax = "proto3";
         package harbour;
         import "google/protobuf/empty.proto";
@@ -149,19 +152,19 @@ mod tests {
         }
     "#;
 
-    fn made(builder: Builder) -> String {
-        let folder = tempfile::tempdir().unwrap();
-        let [file, includes] = [folder.path().join("harbour.proto"), folder.path().to_owned()];
-        std::fs::write(&file, HARBOUR).unwrap();
+    fn generate_code(builder: Builder) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        let [file, includes] = [dir.path().join("harbour.proto"), dir.path().to_owned()];
+        std::fs::write(&file, SAMPLE_PROTO).unwrap();
         let mut config = Config::new();
-        config.out_dir(folder.path()).protoc_executable("/there/is/none");
+        config.out_dir(dir.path()).protoc_executable("/there/is/none");
         builder.compile_with_config(config, &[file], &[includes]).unwrap();
-        std::fs::read_to_string(folder.path().join("harbour.rs")).unwrap()
+        std::fs::read_to_string(dir.path().join("harbour.rs")).unwrap()
     }
 
     #[test]
-    fn messages_and_services_are_made_without_protoc() {
-        let code = made(configure());
+    fn generates_messages_and_services_without_protoc() {
+        let code = generate_code(configure());
         let expected = [
             "pub struct Beacon",
             "pub mod harbour_client",
@@ -172,6 +175,6 @@ mod tests {
             "tonic::Response<()>",
         ];
         assert_eq!(expected.iter().find(|part| !code.contains(**part)), None, "{code}");
-        assert!(!made(configure().build_server(false)).contains("harbour_server"));
+        assert!(!generate_code(configure().build_server(false)).contains("harbour_server"));
     }
 }

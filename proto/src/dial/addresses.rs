@@ -1,8 +1,8 @@
-//! One TCP connection to whatever a name stands for.
+//! Opens a TCP connection to a host name with several addresses.
 //!
-//! A name for several masters has several addresses, and one of those machines may have no power. So an address that does not
-//! answer soon gets company by the next one, and the first to answer is taken (RFC 8305, which also does for IPv6 addresses that
-//! lead nowhere).
+//! A name may resolve to several masters, one of which may be powered off. If an address does not respond quickly, the
+//! next one is tried in parallel, and the first connection wins (Happy Eyeballs, RFC 8305). This also handles
+//! unreachable IPv6 addresses.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,25 +11,29 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-/// What an address has for itself: RFC 8305 recommends this much.
-const HEAD_START: Duration = Duration::from_millis(250);
+/// The connection attempt delay that RFC 8305 recommends.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// The caller sets the deadline.
 pub(super) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     connect_any(tokio::net::lookup_host((host, port)).await?.collect()).await
 }
 
-/// A connection to whichever of these addresses answers first, the earlier ones being asked earlier. The caller sets the deadline.
+/// Connects to the first of `addresses` that responds, starting attempts in order. The caller sets the deadline.
 pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    first(addresses, HEAD_START, TcpStream::connect).await.map_err(last)
+    first_success(addresses, ATTEMPT_DELAY, TcpStream::connect).await.map_err(last_error)
 }
 
-fn last(mut failures: Vec<io::Error>) -> io::Error {
-    failures.pop().unwrap_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the name has no address"))
+fn last_error(mut failures: Vec<io::Error>) -> io::Error {
+    failures.pop().unwrap_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name resolved to no addresses"))
 }
 
-/// The first place that can be reached; else why each cannot, in the order in which that was known.
-pub(super) async fn first<P, T, E, F>(places: Vec<P>, head_start: Duration, reach: impl Fn(P) -> F) -> Result<T, Vec<E>>
+/// Returns the result of the first attempt that succeeds, or all errors in the order in which they occurred.
+pub(super) async fn first_success<P, T, E, F>(
+    targets: Vec<P>,
+    delay: Duration,
+    connect_to: impl Fn(P) -> F,
+) -> Result<T, Vec<E>>
 where
     T: Send + 'static,
     E: Send + 'static,
@@ -37,28 +41,28 @@ where
 {
     let mut failures = Vec::new();
     let mut attempts = JoinSet::new();
-    for place in places {
-        attempts.spawn(reach(place));
-        match tokio::time::timeout(head_start, next(&mut attempts)).await {
-            Ok(Some(Ok(reached))) => return Ok(reached),
-            Ok(Some(Err(refused))) => failures.push(refused),
+    for target in targets {
+        attempts.spawn(connect_to(target));
+        match tokio::time::timeout(delay, next_result(&mut attempts)).await {
+            Ok(Some(Ok(connection))) => return Ok(connection),
+            Ok(Some(Err(error))) => failures.push(error),
             Ok(None) | Err(_) => {}
         }
     }
-    while let Some(ended) = next(&mut attempts).await {
-        match ended {
-            Ok(reached) => return Ok(reached),
-            Err(refused) => failures.push(refused),
+    while let Some(result) = next_result(&mut attempts).await {
+        match result {
+            Ok(connection) => return Ok(connection),
+            Err(error) => failures.push(error),
         }
     }
     Err(failures)
 }
 
-async fn next<T: 'static, E: 'static>(attempts: &mut JoinSet<Result<T, E>>) -> Option<Result<T, E>> {
+async fn next_result<T: 'static, E: 'static>(attempts: &mut JoinSet<Result<T, E>>) -> Option<Result<T, E>> {
     loop {
         match attempts.join_next().await? {
             Ok(attempt) => return Some(attempt),
-            Err(_lost) => {} // The others may reach somebody.
+            Err(_join_error) => {} // Another attempt may still succeed.
         }
     }
 }
@@ -67,7 +71,7 @@ async fn next<T: 'static, E: 'static>(attempts: &mut JoinSet<Result<T, E>>) -> O
 mod tests {
     use super::*;
 
-    /// Ports stand for machines: 1 has no power, 2 refuses, the others answer.
+    /// The port selects the behavior: 1 never responds, 2 refuses the connection, and all others accept.
     async fn attempt(address: SocketAddr) -> io::Result<u16> {
         match address.port() {
             1 => std::future::pending().await,
@@ -78,12 +82,13 @@ mod tests {
 
     async fn check(ports: &[u16], expected: Result<u16, io::ErrorKind>) {
         let addresses = ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))).collect();
-        let found = first(addresses, HEAD_START, attempt).await.map_err(|failures| last(failures).kind());
+        let found =
+            first_success(addresses, ATTEMPT_DELAY, attempt).await.map_err(|failures| last_error(failures).kind());
         assert_eq!(found, expected, "{ports:?}");
     }
 
     #[tokio::test]
-    async fn a_machine_without_power_does_not_hide_the_others() {
+    async fn unresponsive_address_does_not_block_the_others() {
         check(&[1, 3], Ok(3)).await;
         check(&[1, 2, 4, 5], Ok(4)).await;
         check(&[3, 4], Ok(3)).await;

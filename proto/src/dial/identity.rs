@@ -1,7 +1,8 @@
-//! Which cluster a master belongs to.
+//! Verifies which cluster a master belongs to.
 //!
-//! A certificate does not say it: a cluster that was restored from a backup has the same certificate authorities as the original. So
-//! masters name their cluster in a response header, which a client checks before it falls back to a master that it only remembers.
+//! The certificate is not enough, because a cluster restored from a backup has the same CAs as the original. Masters
+//! therefore send their cluster ID in a response header, which a client checks before it falls back to a cached master
+//! address.
 
 use std::io;
 
@@ -9,12 +10,12 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWrite
 
 use super::Endpoint;
 
-/// The header of health pages and gRPC responses that holds the cluster's id.
+/// The header of health check and gRPC responses that holds the cluster ID.
 pub const CLUSTER_ID_HEADER: &str = "xebec-cluster-id";
-/// The most that is read of a response's headers.
+/// Maximum size of the response headers that are read.
 const MAX_HEADER_BYTES: u64 = 16 << 10;
 
-/// Fails unless the master at the other end of an HTTP/1.1 connection is of cluster `expected`. The caller sets the deadline.
+/// Fails unless the master on an HTTP/1.1 connection belongs to cluster `expected`. The caller sets the deadline.
 pub(super) async fn verify<S>(mut stream: S, endpoint: &Endpoint, expected: &str) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -29,7 +30,7 @@ where
             return Ok(());
         }
     }
-    Err(io::Error::other(format!("it is not a master of cluster {expected}")))
+    Err(io::Error::other(format!("the server is not a master of cluster {expected}")))
 }
 
 #[cfg(test)]
@@ -43,7 +44,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_master_that_names_the_expected_cluster_is_accepted() {
+    async fn accepts_only_a_master_with_the_expected_cluster_id() {
         assert!(is_accepted("HTTP/1.1 200 OK\r\nXebec-Cluster-Id: c1\r\n\r\nok").await);
         assert!(!is_accepted("HTTP/1.1 200 OK\r\nxebec-cluster-id: c10\r\n\r\nok").await);
         assert!(!is_accepted("HTTP/1.1 200 OK\r\n\r\nxebec-cluster-id: c1\r\n").await);

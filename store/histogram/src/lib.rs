@@ -1,43 +1,43 @@
-//! Histograms for openraft, under the name of the crate that it asks for.
+//! A minimal replacement for `base2histogram`, the histogram crate that openraft depends on.
 //!
-//! openraft counts the sizes of its batches in a dozen histograms, which can only be read with its feature
-//! `runtime-stats`; we do without. The crate that it brings makes tables for sixteen resolutions when the first of them
-//! is made, 27 MB that stay in memory and of which one resolution's 2 KB are used: more than the rest of an idle master's
-//! store. The workspace's `[patch]` puts this one in its place: buckets by powers of two, nothing made beforehand.
+//! openraft records batch sizes in a dozen histograms, which are readable only with its `runtime-stats` feature, which
+//! Xebec does not use. When the first histogram is created, the upstream crate builds tables for sixteen resolutions.
+//! They occupy 27 MB permanently, more than the rest of an idle master's store, and only the 2 KB of one resolution are
+//! used. The workspace's `[patch]` section substitutes this crate, which has power-of-two buckets and precomputes
+//! nothing.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-/// One for each length of a number in bits, 0 to 64.
+/// One bucket per bit length, 0 to 64.
 const BUCKETS: usize = 65;
 
-/// How often numbers of each magnitude were recorded.
+/// Counts recorded values by power of two.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
-    /// Empty until something is recorded.
+    /// Empty until a value is recorded.
     buckets: Vec<u64>,
     slots: PhantomData<T>,
 }
 
 impl<T> Histogram<T> {
-    /// An empty one.
     pub fn new() -> Histogram<T> {
         Histogram { buckets: Vec::new(), slots: PhantomData }
     }
 
-    /// Counts a number.
+    /// Records a value.
     pub fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a number that came `count` times.
+    /// Records a value `count` times.
     pub fn record_n(&mut self, value: u64, count: u64) {
         self.buckets.resize(BUCKETS, 0);
         let bucket = &mut self.buckets[bits(value)];
         *bucket = bucket.saturating_add(count);
     }
 
-    /// The percentiles, each rounded down to a power of two.
+    /// Returns the percentiles, each rounded down to a power of two.
     pub fn percentile_stats(&self) -> PercentileStats {
         let at = |permille| self.percentile(permille);
         PercentileStats {
@@ -57,15 +57,15 @@ impl<T> Histogram<T> {
         self.buckets.iter().fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// The least power of two such that `permille` of all numbers are of its magnitude or below.
+    /// Returns the lower bound of the bucket that contains the given quantile, in thousandths.
     fn percentile(&self, permille: u128) -> u64 {
         let rank = (u128::from(self.samples()) * permille).div_ceil(1000);
         let mut seen = 0;
-        let reached = self.buckets.iter().position(|count| {
+        let bucket = self.buckets.iter().position(|count| {
             seen += u128::from(*count);
             *count > 0 && seen >= rank
         });
-        reached.map_or(0, least)
+        bucket.map_or(0, bucket_lower_bound)
     }
 }
 
@@ -75,9 +75,8 @@ impl<T> Default for Histogram<T> {
     }
 }
 
-/// Some percentiles; each field is named for its own.
+/// Selected percentiles of a histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(missing_docs, reason = "a percentile's name says it all")]
 pub struct PercentileStats {
     pub samples: u64,
     pub p0_1: u64,
@@ -96,14 +95,13 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// Several histograms as lines of text.
+/// Renders histograms as text, one per line.
 #[derive(Clone, Debug, Default)]
 pub struct AsciiChart {
     lines: Vec<(String, PercentileStats)>,
 }
 
 impl AsciiChart {
-    /// None yet.
     pub fn new() -> AsciiChart {
         AsciiChart::default()
     }
@@ -115,7 +113,7 @@ impl AsciiChart {
         self
     }
 
-    /// All of it.
+    /// Does nothing; exists for compatibility with the upstream API.
     #[must_use]
     pub fn detailed(self) -> AsciiChart {
         self
@@ -132,8 +130,8 @@ fn bits(value: u64) -> usize {
     (u64::BITS - value.leading_zeros()) as usize
 }
 
-/// The least number of so many bits.
-fn least(bits: usize) -> u64 {
+/// Returns the smallest value with the given bit length.
+fn bucket_lower_bound(bits: usize) -> u64 {
     bits.checked_sub(1).map_or(0, |shift| 1 << shift)
 }
 
@@ -155,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chart_has_a_line_for_each() {
+    fn chart_has_one_line_per_histogram() {
         let mut histogram = Histogram::<()>::new();
         histogram.record(3);
         let chart = AsciiChart::new().add("batch", histogram).detailed();

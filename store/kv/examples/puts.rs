@@ -1,26 +1,27 @@
-//! What a put costs the state machine: single puts of 256 bytes over 10,000 keys, applied in batches of 32, each to a clone of
-//! the state before, as a member does it.
+//! Benchmarks puts in the state machine: single 256-byte puts over 10,000 keys, applied in batches of 32, each batch to
+//! a clone of the previous state, as a member does.
 //!
-//! Count its instructions, which say more than time on a machine with other work: `cargo build --release -p xebec-kv --example puts`,
-//! then `valgrind --tool=callgrind --toggle-collect='puts::apply' target/release/examples/puts 20000`, and again with 40000: the
-//! difference is what 20,000 puts cost.
+//! On a busy machine, instruction counts are more reliable than time. Run
+//! `cargo build --release -p xebec-kv --example puts`, then `valgrind --tool=callgrind --toggle-collect='puts::apply'
+//! target/release/examples/puts 20000`, and again with 40000. The difference is the cost of 20,000 puts.
 
-#![allow(clippy::print_stdout, reason = "it speaks to whoever runs it by hand")]
+#![allow(clippy::print_stdout, reason = "a command-line benchmark prints its result")]
 
 use bytes::Bytes;
 use xebec_kv::{Body, Command, Op, RequestId, State, Txn, wire};
 
 const KEYS: u64 = 10_000;
 const BATCH: usize = 32;
-/// Requests whose answers somebody may still ask for.
-const UNDER_WAY: u64 = 256;
+/// The number of requests whose responses may still be requested again.
+const IN_FLIGHT: u64 = 256;
 
-/// The n-th put, as it stands in the log. The first ones make all keys, the others replace them in no order.
+/// Returns the n-th put, encoded as in the log. The first puts create all keys; later ones overwrite them in
+/// pseudo-random order.
 fn put(n: u64) -> Bytes {
     let key = if n < KEYS { n } else { n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32 } % KEYS;
     let key = format!("/registry/configmaps/default/{key:08}").into();
     let op = Op::Put { key, value: vec![b'v'; 256].into(), lease: 0 };
-    let request_id = RequestId { session: 1, sequence: n, settled_below: n.saturating_sub(UNDER_WAY) };
+    let request_id = RequestId { session: 1, sequence: n, settled_below: n.saturating_sub(IN_FLIGHT) };
     wire::encode_body(&request_id, Body::Txn(Txn { success: vec![op], ..Txn::default() }))
 }
 
@@ -28,7 +29,7 @@ fn put(n: u64) -> Bytes {
 fn apply(published: &State, commands: &[Bytes]) -> State {
     let mut state = published.clone();
     for command in commands {
-        let (request_id, body) = wire::decode_body(command).expect("it was encoded here");
+        let (request_id, body) = wire::decode_body(command).expect("the command was encoded by this benchmark");
         state.apply(&Command { request_id, time_ms: 1, body });
     }
     state

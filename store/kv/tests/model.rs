@@ -1,17 +1,17 @@
-//! The machine against a model that keeps a full copy of everything at every revision.
+//! Tests the state machine against a model that stores a full copy of the keys at every revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use proptest::prelude::*;
 use xebec_kv::{
-    Body, Command, Compare, Event, KeyRange, KeyValue, Op, OpResponse, Operand, Outcome, PastError, RangeRead,
-    Rejection, Relation, RequestId, RestoreError, State, Txn, TxnOutcome, VersionChange, VersionRecord, wire,
+    Body, Command, Compare, Event, KeyRange, KeyValue, Op, OpResponse, Operand, Outcome, RangeRead, Rejection,
+    Relation, RequestId, RestoreError, RevisionError, State, Txn, TxnOutcome, VersionChange, VersionRecord, wire,
 };
 
 type Keys = BTreeMap<Bytes, KeyValue>;
 
-/// All that ever was: `at[n]` is the store at revision `n + 1`.
+/// The full history: `at[n]` is the store at revision `n + 1`.
 struct Model {
     at: Vec<Keys>,
     compacted: u64,
@@ -40,13 +40,13 @@ impl Model {
         match self.run(&mut after, txn) {
             Err(rejection) => Outcome::Rejected(rejection),
             Ok((succeeded, responses)) => {
-                self.turn_into(after);
+                self.commit_if_changed(after);
                 Outcome::Txn(TxnOutcome { succeeded, revision: self.revision(), responses })
             }
         }
     }
 
-    fn turn_into(&mut self, after: Keys) {
+    fn commit_if_changed(&mut self, after: Keys) {
         if *self.now() != after {
             self.at.push(after);
         }
@@ -85,14 +85,14 @@ impl Model {
 
     fn put(&self, after: &mut Keys, key: &Bytes, value: &Bytes, lease: u64) {
         let revision = self.revision() + 1;
-        // A version counts the transactions that put the key since it was made.
-        let unbroken = after.get(key).filter(|kv| kv.create_revision < revision);
+        // The version counts the transactions that have put the key since it was created.
+        let existing = after.get(key).filter(|kv| kv.create_revision < revision);
         let written = KeyValue {
             key: key.clone(),
             value: value.clone(),
-            create_revision: unbroken.map_or(revision, |kv| kv.create_revision),
+            create_revision: existing.map_or(revision, |kv| kv.create_revision),
             mod_revision: revision,
-            version: unbroken.map_or(1, |_| self.now()[key].version + 1),
+            version: existing.map_or(1, |_| self.now()[key].version + 1),
             lease,
         };
         after.insert(key.clone(), written);
@@ -102,10 +102,10 @@ impl Model {
         let keys = match read.revision {
             0 => after,
             revision if revision < self.compacted => {
-                return Err(PastError::Compacted { requested: revision, oldest: self.compacted }.into());
+                return Err(RevisionError::Compacted { requested: revision, oldest: self.compacted }.into());
             }
             revision if revision > self.revision() => {
-                return Err(PastError::Future { requested: revision, current: self.revision() }.into());
+                return Err(RevisionError::Future { requested: revision, current: self.revision() }.into());
             }
             revision => self.keys_at(revision),
         };
@@ -125,7 +125,7 @@ impl Model {
         for key in self.now().iter().filter_map(of_lease).collect::<Vec<_>>() {
             let mut after = self.now().clone();
             after.remove(&key);
-            self.turn_into(after);
+            self.commit_if_changed(after);
         }
         existed
     }
@@ -207,7 +207,7 @@ fn compare() -> impl Strategy<Value = Compare> {
     (key(), relation, operand).prop_map(|(key, relation, operand)| Compare { key, relation, operand })
 }
 
-/// Transactions, up to three deep.
+/// Generates transactions nested up to three deep.
 fn txn() -> impl Strategy<Value = Txn> {
     let flat = txn_of(op().boxed());
     flat.prop_recursive(2, 24, 4, |inner| txn_of(prop_oneof![6 => op(), 1 => inner.prop_map(Op::Txn)].boxed()))
@@ -222,9 +222,9 @@ fn txn_of(op: BoxedStrategy<Op>) -> impl Strategy<Value = Txn> {
     })
 }
 
-/// What to do, and how far back to compact.
+/// A test step. `back` counts revisions or commands back from the latest.
 #[derive(Clone, Debug)]
-enum Act {
+enum Action {
     Txn(Txn),
     Compact {
         back: u64,
@@ -236,20 +236,20 @@ enum Act {
         id: u64,
     },
     HashCheck,
-    /// An old command comes again.
-    Again {
+    /// Repeats an earlier command.
+    Retry {
         back: usize,
     },
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
-        16 => txn().prop_map(Act::Txn),
-        2 => (0_u64..6).prop_map(|back| Act::Compact { back }),
-        3 => (1_u64..4).prop_map(|id| Act::Grant { id }),
-        1 => (1_u64..4).prop_map(|id| Act::Revoke { id }),
-        1 => Just(Act::HashCheck),
-        2 => (1_usize..4).prop_map(|back| Act::Again { back }),
+        16 => txn().prop_map(Action::Txn),
+        2 => (0_u64..6).prop_map(|back| Action::Compact { back }),
+        3 => (1_u64..4).prop_map(|id| Action::Grant { id }),
+        1 => (1_u64..4).prop_map(|id| Action::Revoke { id }),
+        1 => Just(Action::HashCheck),
+        2 => (1_usize..4).prop_map(|back| Action::Retry { back }),
     ]
 }
 
@@ -258,47 +258,52 @@ fn command(sequence: u64, body: Body) -> Command {
     Command { request_id, time_ms: 1000 * sequence, body }
 }
 
-/// Everything that can be asked, asked of both.
-fn compare_all(state: &State, model: &Model) {
+/// Asserts that the state and the model agree on every kind of read.
+fn assert_matches_model(state: &State, model: &Model) {
     assert_eq!((state.revision(), state.keys()), (model.revision(), model.now().len() as u64));
     let live: u64 = model.now().values().map(|kv| (kv.key.len() + kv.value.len()) as u64).sum();
-    let held = state.records().map(|record| (record.key.len() + record.value.map_or(0, |value| value.len())) as u64);
-    assert_eq!((state.live_bytes(), state.live_bytes() + state.history_bytes()), (live, held.sum()));
+    let retained =
+        state.records().map(|record| (record.key.len() + record.value.map_or(0, |value| value.len())) as u64);
+    assert_eq!((state.live_bytes(), state.live_bytes() + state.history_bytes()), (live, retained.sum()));
     for revision in 1..=model.revision() {
         if revision < model.compacted {
-            let refused = PastError::Compacted { requested: revision, oldest: model.compacted };
-            assert_eq!(state.get_at(b"/a", revision), Err(refused));
-            assert_eq!(state.events_after(revision).err(), Some(refused));
+            let error = RevisionError::Compacted { requested: revision, oldest: model.compacted };
+            assert_eq!(state.get_at(b"/a", revision), Err(error));
+            assert_eq!(state.events_after(revision).err(), Some(error));
             continue;
         }
         let keys = model.keys_at(revision);
-        let found: Vec<KeyValue> = state.range_at(b"", None, revision).expect("it is kept").collect();
+        let found: Vec<KeyValue> = state.range_at(b"", None, revision).expect("the revision is retained").collect();
         assert_eq!(found, keys.values().cloned().collect::<Vec<_>>(), "at revision {revision}");
         for key in ["/a", "/a/1", "/b/2", "/none"] {
-            assert_eq!(state.get_at(key.as_bytes(), revision).expect("it is kept").as_ref(), keys.get(key.as_bytes()));
+            assert_eq!(
+                state.get_at(key.as_bytes(), revision).expect("the revision is retained").as_ref(),
+                keys.get(key.as_bytes())
+            );
         }
-        let events: Vec<Vec<Event>> = state.events_after(revision).expect("it is kept").collect();
+        let events: Vec<Vec<Event>> = state.events_after(revision).expect("the revision is retained").collect();
         let expected: Vec<Vec<Event>> = (revision + 1..=model.revision()).map(|later| model.events(later)).collect();
         assert_eq!(events, expected, "after revision {revision}");
     }
-    assert!(matches!(state.get_at(b"/a", model.revision() + 1), Err(PastError::Future { .. })));
+    assert!(matches!(state.get_at(b"/a", model.revision() + 1), Err(RevisionError::Future { .. })));
     let page: Vec<Bytes> = state.range(b"/a", Some(b"/a/1")).map(|kv| kv.key).collect();
     let expected = model.now().keys().filter(|key| key.starts_with(b"/a") && &key[..] > b"/a/1".as_slice());
     assert_eq!(page, expected.cloned().collect::<Vec<_>>());
     for id in &model.leases {
-        let keys: Vec<Bytes> = state.lease(*id).expect("it was granted").keys.iter().cloned().collect();
+        let keys: Vec<Bytes> = state.lease(*id).expect("the lease was granted").keys.iter().cloned().collect();
         let expected = model.now().values().filter(|kv| kv.lease == *id).map(|kv| kv.key.clone());
-        assert_eq!(keys, expected.collect::<Vec<_>>(), "of lease {id}");
+        assert_eq!(keys, expected.collect::<Vec<_>>(), "keys of lease {id}");
     }
 }
 
-/// The whole in pages of two keys, at one revision.
+/// Reads all keys at one revision, in pages of two.
 fn paged(state: &State, revision: u64) -> Vec<KeyValue> {
-    let (mut found, mut left) = (Vec::new(), KeyRange::all());
+    let (mut found, mut remaining) = (Vec::new(), KeyRange::all());
     loop {
-        let page: Vec<KeyValue> = state.scan_at(&left, revision).expect("it is kept").take(2).collect();
+        let page: Vec<KeyValue> =
+            state.scan_at(&remaining, revision).expect("the revision is retained").take(2).collect();
         let Some(last) = page.last() else { return found };
-        left = left.after(&last.key);
+        remaining = remaining.after(&last.key);
         found.extend(page);
     }
 }
@@ -313,14 +318,14 @@ fn rebuild(state: &State) -> Result<State, RestoreError> {
     State::restore(&header, records)
 }
 
-/// The versions of `older`, with the changes to `newer` applied.
+/// Returns the versions of `older` after applying the diff to `newer`.
 fn patched(older: &State, newer: &State) -> BTreeMap<(u64, Bytes), VersionRecord> {
-    let named = |record: VersionRecord| ((record.mod_revision, record.key.clone()), record);
-    let mut records: BTreeMap<_, _> = older.records().map(named).collect();
+    let keyed = |record: VersionRecord| ((record.mod_revision, record.key.clone()), record);
+    let mut records: BTreeMap<_, _> = older.records().map(keyed).collect();
     for change in newer.changes_since(older) {
         match change {
             VersionChange::Added(added) => {
-                let (name, record) = named(added.record());
+                let (name, record) = keyed(added.record());
                 assert!(records.insert(name, record).is_none())
             }
             VersionChange::Removed(removed) => {
@@ -333,19 +338,19 @@ fn patched(older: &State, newer: &State) -> BTreeMap<(u64, Bytes), VersionRecord
     records
 }
 
-/// The newer state from the versions of both, of which only the buried ones are taken away.
-fn without_the_buried(older: &State, newer: &State) -> Result<State, RestoreError> {
-    let named = |record: VersionRecord| ((record.mod_revision, record.key.clone()), record);
-    let mut records: BTreeMap<_, _> = older.records().map(named).collect();
-    let mut buried = BTreeMap::new();
+/// Restores `newer` from the versions of both states, removing only those marked `Buried` in the diff.
+fn restore_without_purged(older: &State, newer: &State) -> Result<State, RestoreError> {
+    let keyed = |record: VersionRecord| ((record.mod_revision, record.key.clone()), record);
+    let mut records: BTreeMap<_, _> = older.records().map(keyed).collect();
+    let mut purged = BTreeMap::new();
     for change in newer.changes_since(older) {
         match change {
-            VersionChange::Added(added) => records.extend([named(added.record())]),
-            VersionChange::Buried(newest) => buried.extend([(newest.key().clone(), newest.mod_revision())]),
+            VersionChange::Added(added) => records.extend([keyed(added.record())]),
+            VersionChange::Buried(newest) => purged.extend([(newest.key().clone(), newest.mod_revision())]),
             VersionChange::Removed(_) => {}
         }
     }
-    records.retain(|(revision, key), _| buried.get(key).is_none_or(|newest| revision > newest));
+    records.retain(|(revision, key), _| purged.get(key).is_none_or(|newest| revision > newest));
     State::restore(&newer.header(), records.into_values().map(Ok))
 }
 
@@ -353,16 +358,16 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_machine_is_the_model(acts in prop::collection::vec(act(), 1..40)) {
+    fn state_machine_matches_the_model(actions in prop::collection::vec(action(), 1..40)) {
         let (mut state, mut model) = (State::default(), Model::new());
         let mut checkpoint = state.clone();
         let mut commands: Vec<(Command, Outcome)> = Vec::new();
-        // Who reads all of history in pages, whatever happens meanwhile, reads the state as it was.
+        // A paginated read at a fixed revision is unaffected by later writes.
         let mut paging: Option<(u64, Keys)> = None;
-        for (sequence, act) in acts.into_iter().enumerate() {
+        for (sequence, action) in actions.into_iter().enumerate() {
             let revision_before = model.revision();
-            let (body, expected) = match act {
-                Act::Again { back } => {
+            let (body, expected) = match action {
+                Action::Retry { back } => {
                     let Some((command, outcome)) = commands.len().checked_sub(back).and_then(|n| commands.get(n)) else { continue };
                     let hash = state.hash();
                     let again = state.apply(command);
@@ -374,11 +379,11 @@ proptest! {
                     prop_assert_eq!(state.hash(), hash);
                     continue;
                 }
-                Act::Txn(txn) => {
+                Action::Txn(txn) => {
                     let outcome = model.txn(&txn);
                     (Body::Txn(txn), outcome)
                 }
-                Act::Compact { back } => {
+                Action::Compact { back } => {
                     let revision = model.revision().saturating_sub(back).max(1);
                     let (oldest, current) = (model.compacted, model.revision());
                     let outcome = if revision > oldest {
@@ -389,11 +394,11 @@ proptest! {
                     model.compacted = oldest.max(revision);
                     (Body::Compact { revision }, outcome)
                 }
-                Act::Grant { id } => {
+                Action::Grant { id } => {
                     model.grant(id);
                     (Body::LeaseGrant { id, ttl_ms: 1000 }, Outcome::Done { revision: model.revision() })
                 }
-                Act::Revoke { id } => {
+                Action::Revoke { id } => {
                     let done = model.revoke(id);
                     let outcome = if done {
                         Outcome::Done { revision: model.revision() }
@@ -402,7 +407,7 @@ proptest! {
                     };
                     (Body::LeaseRevoke { id }, outcome)
                 }
-                Act::HashCheck => {
+                Action::HashCheck => {
                     let mark = |state: &State| xebec_kv::HashMark { id: 9, revision: state.revision(), hash: state.hash() };
                     let mut stamped = state.clone();
                     stamped.apply(&Command { request_id: RequestId::default(), ..command(sequence as u64, Body::LeaseRenew { id: 0 }) });
@@ -418,7 +423,7 @@ proptest! {
             prop_assert_eq!(&applied.outcome, &expected);
             let events = (revision_before + 1..=model.revision()).flat_map(|revision| model.events(revision));
             prop_assert_eq!(&applied.events, &events.collect::<Vec<_>>());
-            // Proposed again, it answers the same and does nothing.
+            // A retry returns the same outcome and has no effect.
             let hash = state.hash();
             let again = state.apply(&command);
             prop_assert_eq!(&again.outcome, &applied.outcome);
@@ -433,39 +438,39 @@ proptest! {
             }
             if sequence % 7 == 3 {
                 let records: BTreeMap<_, _> = state.records().map(|r| ((r.mod_revision, r.key.clone()), r)).collect();
-                prop_assert!(records.keys().all(|(revision, key)| state.holds(key, *revision)));
+                prop_assert!(records.keys().all(|(revision, key)| state.has_version(key, *revision)));
                 prop_assert_eq!(patched(&checkpoint, &state), records);
-                prop_assert_eq!(without_the_buried(&checkpoint, &state).map(|state| state.hash()), Ok(state.hash()));
+                prop_assert_eq!(restore_without_purged(&checkpoint, &state).map(|state| state.hash()), Ok(state.hash()));
                 checkpoint = state.clone();
             }
         }
-        compare_all(&state, &model);
+        assert_matches_model(&state, &model);
         let rebuilt = rebuild(&state).unwrap();
         prop_assert_eq!(rebuilt.hash(), state.hash());
-        compare_all(&rebuilt, &model);
+        assert_matches_model(&rebuilt, &model);
     }
 
-    /// No more is forgotten than must be.
+    /// Also checks that no more is compacted than necessary.
     #[test]
-    fn history_fits_after_compaction_to_the_revision_that_fits(txns in prop::collection::vec(txn(), 1..30), most in 0_u64..60) {
+    fn compaction_target_for_size_shrinks_history_to_the_limit(txns in prop::collection::vec(txn(), 1..30), max_bytes in 0_u64..60) {
         let mut state = State::default();
         let run = |state: &mut State, body: Body| state.apply(&Command { request_id: RequestId::default(), time_ms: 0, body });
         txns.into_iter().for_each(|txn| drop(run(&mut state, Body::Txn(txn))));
-        let revision = state.revision_that_fits(most);
+        let revision = state.compaction_target_for_size(max_bytes);
         if revision == 0 {
-            prop_assert!(state.history_bytes() <= most);
+            prop_assert!(state.history_bytes() <= max_bytes);
             return Ok(());
         }
-        let mut less = state.clone();
-        run(&mut less, Body::Compact { revision: revision - 1 });
-        prop_assert!(less.history_bytes() > most);
+        let mut less_compacted = state.clone();
+        run(&mut less_compacted, Body::Compact { revision: revision - 1 });
+        prop_assert!(less_compacted.history_bytes() > max_bytes);
         run(&mut state, Body::Compact { revision });
-        prop_assert!(state.history_bytes() <= most);
+        prop_assert!(state.history_bytes() <= max_bytes);
     }
 
-    /// However the way to a revision is cut into steps, compaction ends with the same state.
+    /// Compaction yields the same state however it is split into steps.
     #[test]
-    fn compaction_in_steps_is_compaction(txns in prop::collection::vec(txn(), 1..30), steps in prop::collection::vec(1_u64..5, 1..20)) {
+    fn stepwise_compaction_equals_a_single_compaction(txns in prop::collection::vec(txn(), 1..30), steps in prop::collection::vec(1_u64..5, 1..20)) {
         let mut state = State::default();
         let run = |state: &mut State, body: Body| state.apply(&Command { request_id: RequestId::default(), time_ms: 0, body });
         txns.into_iter().for_each(|txn| drop(run(&mut state, Body::Txn(txn))));
@@ -478,7 +483,7 @@ proptest! {
         run(&mut at_once, Body::Compact { revision: reached });
         prop_assert_eq!(stepwise.hash(), at_once.hash());
         prop_assert_eq!(stepwise.records().collect::<Vec<_>>(), at_once.records().collect::<Vec<_>>());
-        // What is still readable reads as before.
+        // Reads at retained revisions are unchanged.
         for revision in reached..=state.revision() {
             let before: Vec<KeyValue> = state.scan_at(&KeyRange::all(), revision).unwrap().collect();
             prop_assert_eq!(stepwise.scan_at(&KeyRange::all(), revision).unwrap().collect::<Vec<_>>(), before);

@@ -1,10 +1,10 @@
-//! What the model does not cover: leases, sessions, damage.
+//! Tests for what the model test does not cover: leases, sessions and corruption.
 
 use bytes::Bytes;
 use xebec_kv::{
-    Body, COMPACTION_STEP, Command, Compare, KEPT_ANSWER_BYTES, KeyRange, MAX_ANSWER_BYTES, MAX_LEASE_KEYS,
-    MAX_RANGE_KEYS, MAX_TXN_DEPTH, Op, OpResponse, Outcome, PastError, RangeRead, Rejection, RequestId, RestoreError,
-    State, Txn, TxnOutcome, VersionRecord,
+    Body, COMPACTION_STEP, Command, Compare, KeyRange, MAX_CACHED_RESPONSE_BYTES, MAX_LEASE_KEYS, MAX_RANGE_KEYS,
+    MAX_RESPONSE_BYTES, MAX_TXN_DEPTH, Op, OpResponse, Outcome, RangeRead, Rejection, RequestId, RestoreError,
+    RevisionError, State, Txn, TxnOutcome, VersionRecord,
 };
 
 fn run(state: &mut State, time_ms: u64, body: Body) -> (Outcome, Vec<String>) {
@@ -19,7 +19,7 @@ fn put(key: &'static str, value: &'static str, lease: u64) -> Body {
 }
 
 #[test]
-fn a_lease_takes_its_keys_along_one_revision_each() {
+fn revoking_a_lease_deletes_each_key_at_its_own_revision() {
     let mut state = State::default();
     run(&mut state, 1_000, Body::LeaseGrant { id: 5, ttl_ms: 500 });
     run(&mut state, 1_100, put("/a", "1", 5));
@@ -38,7 +38,7 @@ fn a_lease_takes_its_keys_along_one_revision_each() {
 }
 
 #[test]
-fn time_never_goes_back() {
+fn state_time_never_decreases() {
     let mut state = State::default();
     run(&mut state, 5_000, put("/a", "1", 0));
     run(&mut state, 3_000, Body::LeaseGrant { id: 1, ttl_ms: 100 });
@@ -47,7 +47,7 @@ fn time_never_goes_back() {
 }
 
 #[test]
-fn requests_are_applied_once_in_any_order_and_forgotten_when_settled() {
+fn requests_are_applied_once_in_any_order_and_rejected_once_settled() {
     let mut state = State::default();
     let request = |sequence, settled_below, value| {
         let request_id = RequestId { session: 3, sequence, settled_below };
@@ -55,12 +55,12 @@ fn requests_are_applied_once_in_any_order_and_forgotten_when_settled() {
     };
     let second = state.apply(&request(2, 1, "second"));
     let first = state.apply(&request(1, 1, "first"));
-    assert_eq!(state.apply(&request(2, 1, "second")).outcome, second.outcome, "its old answer");
+    assert_eq!(state.apply(&request(2, 1, "second")).outcome, second.outcome, "a retry returns the cached outcome");
     assert_eq!(state.apply(&request(1, 1, "first")).outcome, first.outcome);
     assert_eq!(state.revision(), 3);
     state.apply(&request(3, 3, "third"));
-    let late = state.apply(&request(2, 1, "second"));
-    assert_eq!(late.outcome, Outcome::Rejected(Rejection::Settled { session: 3, sequence: 2 }));
+    let after_put = state.apply(&request(2, 1, "second"));
+    assert_eq!(after_put.outcome, Outcome::Rejected(Rejection::Settled { session: 3, sequence: 2 }));
     assert_eq!(state.get(b"/k").unwrap().value, "third");
 }
 
@@ -72,26 +72,26 @@ fn bad_commands_change_nothing() {
     let empty = Txn { success: vec![Op::Get { key: Bytes::new() }], ..Txn::default() };
     assert_eq!(run(&mut state, 0, Body::Txn(empty)).0, Outcome::Rejected(Rejection::EmptyKey));
     for requested in [0, 3] {
-        let refused = Rejection::CompactOutOfRange { requested, oldest: 0, current: 2 };
-        assert_eq!(run(&mut state, 0, Body::Compact { revision: requested }).0, Outcome::Rejected(refused));
+        let rejected = Rejection::CompactOutOfRange { requested, oldest: 0, current: 2 };
+        assert_eq!(run(&mut state, 0, Body::Compact { revision: requested }).0, Outcome::Rejected(rejected));
     }
     assert_eq!(state.hash(), hash);
 }
 
 #[test]
-fn the_past_ends_where_it_was_compacted() {
+fn reads_fail_at_compacted_and_future_revisions() {
     let mut state = State::default();
     for value in ["1", "2", "3"] {
         run(&mut state, 0, put("/a", value, 0));
     }
     run(&mut state, 0, Body::Compact { revision: 3 });
-    assert_eq!(state.get_at(b"/a", 2), Err(PastError::Compacted { requested: 2, oldest: 3 }));
+    assert_eq!(state.get_at(b"/a", 2), Err(RevisionError::Compacted { requested: 2, oldest: 3 }));
     assert_eq!(state.get_at(b"/a", 3).unwrap().unwrap().value, "2");
-    assert_eq!(state.get_at(b"/a", 9), Err(PastError::Future { requested: 9, current: 4 }));
+    assert_eq!(state.get_at(b"/a", 9), Err(RevisionError::Future { requested: 9, current: 4 }));
 }
 
 #[test]
-fn damaged_records_do_not_make_a_state() {
+fn restore_rejects_corrupt_records() {
     let mut state = State::default();
     for value in ["1", "2"] {
         run(&mut state, 0, put("/a", value, 0));
@@ -110,20 +110,20 @@ fn damaged_records_do_not_make_a_state() {
     assert!(matches!(restore(backwards), Err(RestoreError::Order { .. })));
 }
 
-/// A checkpoint that was interrupted holds records of later revisions, and some that were compacted.
+/// An interrupted checkpoint contains records of later revisions and compacted records.
 #[test]
-fn superfluous_records_are_passed_over() {
+fn restore_ignores_extra_records() {
     let mut state = State::default();
     for value in ["1", "2", "3"] {
         run(&mut state, 0, put("/a", value, 0));
     }
     let mut records: Vec<VersionRecord> = state.records().collect();
     run(&mut state, 0, Body::Compact { revision: 4 });
-    let then = state.clone();
+    let earlier = state.clone();
     run(&mut state, 0, put("/a", "later", 0));
     records.extend(state.records().filter(|record| record.mod_revision > 4));
-    let restored = State::restore(&then.header(), records.into_iter().map(Ok::<_, RestoreError>)).unwrap();
-    assert_eq!(restored.hash(), then.hash());
+    let restored = State::restore(&earlier.header(), records.into_iter().map(Ok::<_, RestoreError>)).unwrap();
+    assert_eq!(restored.hash(), earlier.hash());
     assert_eq!(restored.records().count(), 1);
 }
 
@@ -143,9 +143,8 @@ fn read(range: KeyRange) -> Op {
     Op::Range(RangeRead { range, limit: 0, revision: 0 })
 }
 
-/// What a nested transaction compares is the state before the whole, and what it reads is what was done so far.
 #[test]
-fn a_nested_transaction_compares_the_past_and_reads_the_present() {
+fn nested_transaction_compares_initial_state_and_reads_earlier_writes() {
     let mut state = State::default();
     let key = Bytes::from_static(b"/k");
     let nested = Txn {
@@ -168,40 +167,40 @@ fn a_nested_transaction_compares_the_past_and_reads_the_present() {
         matches!(&inner[..], [OpResponse::Get { current: Some(_) }, OpResponse::Deleted { count: 1 }]),
         "{inner:?}"
     );
-    assert!(items.is_empty(), "it was deleted again, and nothing happened in sum");
+    assert!(items.is_empty(), "the key was deleted again, so there is no net change");
 }
 
 #[test]
-fn a_transaction_that_cannot_end_has_not_begun() {
+fn failed_transaction_has_no_effect() {
     let mut state = State::default();
-    let late = |op: Op| ops(vec![put_op("/new".to_owned(), 1, 0), op]);
+    let after_put = |op: Op| ops(vec![put_op("/new".to_owned(), 1, 0), op]);
     let past = |revision| Op::Range(RangeRead { range: KeyRange::all(), limit: 1, revision });
-    let future = PastError::Future { requested: 9, current: 1 };
-    assert_eq!(apply_txn(&mut state, late(past(9))), Outcome::Rejected(future.into()));
+    let future = RevisionError::Future { requested: 9, current: 1 };
+    assert_eq!(apply_txn(&mut state, after_put(past(9))), Outcome::Rejected(future.into()));
     let missing = Rejection::LeaseNotFound { id: 3 };
-    assert_eq!(apply_txn(&mut state, late(put_op("/b".to_owned(), 1, 3))), Outcome::Rejected(missing));
+    assert_eq!(apply_txn(&mut state, after_put(put_op("/b".to_owned(), 1, 3))), Outcome::Rejected(missing));
     assert_eq!((state.revision(), state.count(b"")), (1, 0));
     for n in 0..4 {
         run(&mut state, 0, put("/a", "1", 0));
         assert_eq!(state.revision(), n + 2);
     }
     run(&mut state, 0, Body::Compact { revision: 4 });
-    let compacted = PastError::Compacted { requested: 3, oldest: 4 };
-    assert_eq!(apply_txn(&mut state, late(past(3))), Outcome::Rejected(compacted.into()));
+    let compacted = RevisionError::Compacted { requested: 3, oldest: 4 };
+    assert_eq!(apply_txn(&mut state, after_put(past(3))), Outcome::Rejected(compacted.into()));
     let unreached = Txn { compares: vec![Compare::exists("/a")], failure: vec![past(3)], ..Txn::default() };
-    assert!(matches!(apply_txn(&mut state, unreached), Outcome::Txn(_)), "what does not run is not judged");
+    assert!(matches!(apply_txn(&mut state, unreached), Outcome::Txn(_)), "the branch that does not run is not checked");
 }
 
 #[test]
-fn a_transaction_costs_no_more_than_it_may() {
+fn transaction_limits_are_enforced() {
     let mut state = State::default();
     let mut deep = ops(vec![]);
     for depth in 2..=MAX_TXN_DEPTH {
         deep = ops(vec![Op::Txn(deep)]);
         assert!(matches!(apply_txn(&mut state, deep.clone()), Outcome::Txn(_)), "{depth} deep");
     }
-    let refused = apply_txn(&mut state, ops(vec![Op::Txn(deep)]));
-    let Outcome::Rejected(rejection @ Rejection::TooDeep { .. }) = refused else { panic!("{refused:?}") };
+    let rejected = apply_txn(&mut state, ops(vec![Op::Txn(deep)]));
+    let Outcome::Rejected(rejection @ Rejection::TooDeep { .. }) = rejected else { panic!("{rejected:?}") };
     assert_eq!(rejection.to_string(), "transactions are nested 9 deep or more, the limit is 8");
 
     for n in 0..=MAX_RANGE_KEYS {
@@ -220,15 +219,15 @@ fn a_transaction_costs_no_more_than_it_may() {
     for n in 0..5 {
         run(&mut state, 0, Body::Txn(ops(vec![put_op(format!("/large/{n}"), 1 << 20, 0)])));
     }
-    let refused = apply_txn(&mut state, ops(vec![read(KeyRange::prefix("/large/"))]));
-    let Outcome::Rejected(Rejection::AnswerTooLarge { size, limit: MAX_ANSWER_BYTES }) = refused else {
-        panic!("{refused:?}")
+    let rejected = apply_txn(&mut state, ops(vec![read(KeyRange::prefix("/large/"))]));
+    let Outcome::Rejected(Rejection::AnswerTooLarge { size, limit: MAX_RESPONSE_BYTES }) = rejected else {
+        panic!("{rejected:?}")
     };
-    assert!(size > MAX_ANSWER_BYTES);
+    assert!(size > MAX_RESPONSE_BYTES);
 }
 
 #[test]
-fn a_lease_that_is_full_takes_its_own_keys_only() {
+fn full_lease_accepts_only_keys_already_attached() {
     let mut state = State::default();
     run(&mut state, 0, Body::LeaseGrant { id: 1, ttl_ms: 1000 });
     for n in 0..MAX_LEASE_KEYS {
@@ -239,11 +238,11 @@ fn a_lease_that_is_full_takes_its_own_keys_only() {
     assert!(matches!(apply_txn(&mut state, ops(vec![put_op("/0".to_owned(), 2, 1)])), Outcome::Txn(_)));
 }
 
-/// The answer to a large read is not kept: asked again, it says so, and does nothing twice.
+/// A large response is not cached: a retry is rejected and is not applied again.
 #[test]
-fn a_large_answer_is_given_once() {
+fn large_response_is_not_cached() {
     let mut state = State::default();
-    run(&mut state, 0, Body::Txn(ops(vec![put_op("/large".to_owned(), KEPT_ANSWER_BYTES as usize, 0)])));
+    run(&mut state, 0, Body::Txn(ops(vec![put_op("/large".to_owned(), MAX_CACHED_RESPONSE_BYTES as usize, 0)])));
     let body = Body::Txn(ops(vec![Op::Get { key: Bytes::from_static(b"/large") }, put_op("/k".to_owned(), 1, 0)]));
     let command = Command { request_id: RequestId { session: 3, sequence: 1, settled_below: 1 }, time_ms: 0, body };
     assert!(matches!(state.apply(&command).outcome, Outcome::Txn(_)));
@@ -252,9 +251,9 @@ fn a_large_answer_is_given_once() {
     assert_eq!((again.events.len(), state.revision()), (0, 3));
 }
 
-/// One command compacts so much and no more; the next goes on where it ended.
+/// One command does a bounded amount of compaction, and the next continues from there.
 #[test]
-fn compaction_goes_in_steps() {
+fn compaction_work_per_command_is_bounded() {
     let mut state = State::default();
     for n in 0..3 * COMPACTION_STEP {
         run(&mut state, 0, Body::Txn(ops(vec![put_op(format!("/{}", n % 7), 10, 0)])));
@@ -271,7 +270,7 @@ fn compaction_goes_in_steps() {
     assert_eq!(steps, [COMPACTION_STEP + 1, COMPACTION_STEP, COMPACTION_STEP], "nothing happened at revision 1");
     assert_eq!(state.records().count(), 7);
 
-    // Large values count for more: the room that they took is given back.
+    // Large values cost more of the budget, because their memory has to be freed.
     for _ in 0..100 {
         run(&mut state, 0, Body::Txn(ops(vec![put_op("/large".to_owned(), 1 << 20, 0)])));
     }

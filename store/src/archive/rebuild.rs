@@ -1,7 +1,7 @@
-//! A directory in which a state begins anew, with one member.
+//! Builds the data directory of a new single-member cluster from an existing state.
 //!
-//! It is built aside and put in place by one rename, so that a crash leaves the old directory or the new one. The old one
-//! is kept beside it, for whoever has second thoughts.
+//! The directory is built under a temporary name and installed with one rename, so a crash leaves either the old or the
+//! new directory. The old one is retained next to it as a backup.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,63 +10,64 @@ use std::sync::Arc;
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use openraft::Membership;
 
-use super::summary::{SavedState, Summary, summarize};
+use super::summary::{SavedState, StateSummary, summarize};
 use crate::checkpoint::Checkpoint;
-use crate::config::Tuning;
 use crate::disk::{Disk, RealDisk, io_error};
 use crate::error::StoreError;
-use crate::identity::{self, Identity};
-use crate::instruments::Instruments;
 use crate::member::Member;
-use crate::raft::codec::{decode_entry, log_id};
-use crate::raft::types::StoredMembership;
-use crate::raft::{Image, replay};
-use crate::recovery::{self, Disks, wal_options};
+use crate::metrics::Instruments;
+use crate::protocol::codec::{decode_entry, log_id};
+use crate::protocol::types::StoredMembership;
+use crate::raft::replay;
+use crate::recovery::identity::Identity;
+use crate::recovery::{self, Disks, identity, wal_options};
 use crate::snapshot::SnapshotDir;
+use crate::state::StateImage;
+use crate::tuning::Tuning;
 use crate::wal::{EntryId, SavedVote, Wal};
 
-/// Log entries replayed at a time.
+/// Bytes of log entries replayed per batch.
 const REPLAY_BYTES: usize = 4 << 20;
 
-/// What a directory is to be made for.
+/// The parameters of a restore or recovery.
 #[derive(Clone, Debug)]
-pub struct Rebuild {
-    /// The store's directory, whether it exists or not.
+pub struct RebuildOptions {
+    /// The store's data directory, which need not exist.
     pub data_dir: PathBuf,
-    /// The new cluster's id; must be new.
+    /// The ID of the new cluster. Must not have been used before.
     pub cluster_id: String,
-    /// The one member; its id must be new.
+    /// The only member. Its ID must not have been used before.
     pub member: Member,
-    /// How many revisions are left out, so that none is given out twice: more than can have been lost.
+    /// The number of revisions to skip so that none is issued twice. Must exceed the number that may have been lost.
     pub skip_revisions: u64,
 }
 
-/// Makes the directory from an exported file.
-pub async fn restore(from: &Path, to: &Rebuild) -> Result<Summary, StoreError> {
+/// Builds the data directory from an exported file.
+pub async fn restore(from: &Path, to: &RebuildOptions) -> Result<StateSummary, StoreError> {
     SavedState::read(from)?.restore(to).await
 }
 
 impl SavedState {
-    /// Makes the directory from this state.
-    pub async fn restore(self, to: &Rebuild) -> Result<Summary, StoreError> {
+    /// Builds the data directory from this state.
+    pub async fn restore(self, to: &RebuildOptions) -> Result<StateSummary, StoreError> {
         let exists = to.data_dir.exists();
         let _lock = if exists { Some(recovery::lock(&RealDisk, &to.data_dir)?) } else { None };
         let summary = self.summary(|_| String::new());
-        begin_anew(self.image, summary.applied_index, 0, to).await?;
+        write_new_cluster(self.image, summary.applied_index, 0, to).await?;
         Ok(summary)
     }
 }
 
-/// Makes the directory anew from what it holds itself: the newest state, and all of the log after it. Entries that this
-/// member does not know to be committed are taken too, because they may have been.
-pub async fn recover(to: &Rebuild) -> Result<Summary, StoreError> {
+/// Rebuilds the data directory from its own contents: the latest state and all log entries after it. Entries not known
+/// to be committed are included, because they may have been.
+pub async fn recover(to: &RebuildOptions) -> Result<StateSummary, StoreError> {
     let dir = &to.data_dir;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let disks = Disks { log: disk.clone(), rest: disk.clone(), checkpoint: Checkpoint::Sled };
     let found = if dir.exists() { identity::read(&*disk, dir)? } else { None };
     let found = found.ok_or_else(|| StoreError::Corrupt {
         path: dir.clone(),
-        reason: "no member of any cluster has used it".to_owned(),
+        reason: "the directory has never been used by a cluster member".to_owned(),
     })?;
     let lock = recovery::lock(&*disk, dir)?;
     let mut recovered = recovery::recover(&disks, dir, found.cluster_id(), wal_options(&Tuning::default()), lock)?;
@@ -77,11 +78,11 @@ pub async fn recover(to: &Rebuild) -> Result<Summary, StoreError> {
     recovered.wal.close().await;
     drop(recovered.backend);
     let summary = summarize(found.cluster_id().to_owned(), &image, 0, |_| String::new());
-    begin_anew(image, last, term, to).await?;
+    write_new_cluster(image, last, term, to).await?;
     Ok(summary)
 }
 
-fn replay_log(wal: &Wal, image: &mut Image) -> Result<(), StoreError> {
+fn replay_log(wal: &Wal, image: &mut StateImage) -> Result<(), StoreError> {
     let instruments = Instruments::new(&Tuning::default());
     let end = wal.extent().last.map_or(0, |last| last.index + 1);
     loop {
@@ -97,8 +98,9 @@ fn replay_log(wal: &Wal, image: &mut Image) -> Result<(), StoreError> {
     }
 }
 
-/// Writes `image` as the beginning of the new cluster, after entry `last` and the given term, and puts it in place.
-async fn begin_anew(mut image: Image, last: u64, term: u64, to: &Rebuild) -> Result<(), StoreError> {
+/// Writes `image` as the initial state of the new cluster, after entry `last` and the given term, and installs the
+/// directory.
+async fn write_new_cluster(mut image: StateImage, last: u64, term: u64, to: &RebuildOptions) -> Result<(), StoreError> {
     let term = image.applied.map_or(0, |applied| applied.leader_id.term).max(term) + 1;
     let first = EntryId { term, node: to.member.id, index: last + 1 };
     let revision = image.state.revision() + to.skip_revisions;
@@ -106,14 +108,19 @@ async fn begin_anew(mut image: Image, last: u64, term: u64, to: &Rebuild) -> Res
     image.applied = Some(log_id(first));
     let members = [(to.member.id, to.member.node())];
     let membership = Membership::new(vec![[to.member.id].into()], std::collections::BTreeMap::from(members))
-        .expect("the one voter is a node");
+        .expect("the only voter is among the nodes");
     image.membership = StoredMembership::new(Some(log_id(first)), membership);
-    let aside = beside(&to.data_dir, "new");
-    write_directory(&aside, &image, first, to).await?;
-    put_in_place(&aside, &to.data_dir)
+    let staging_dir = with_suffix(&to.data_dir, "new");
+    write_directory(&staging_dir, &image, first, to).await?;
+    install_directory(&staging_dir, &to.data_dir)
 }
 
-async fn write_directory(dir: &Path, image: &Image, first: EntryId, to: &Rebuild) -> Result<(), StoreError> {
+async fn write_directory(
+    dir: &Path,
+    image: &StateImage,
+    first: EntryId,
+    to: &RebuildOptions,
+) -> Result<(), StoreError> {
     remove(dir)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     disk.create_dir(dir).map_err(io_error("create", dir))?;
@@ -127,24 +134,24 @@ async fn write_directory(dir: &Path, image: &Image, first: EntryId, to: &Rebuild
     identity::write(&*disk, dir, &Identity::new(&to.cluster_id, to.member.id))
 }
 
-/// Swaps the two; the old one is kept.
-fn put_in_place(new: &Path, place: &Path) -> Result<(), StoreError> {
+/// Replaces `target` with `new`, retaining the old directory with the suffix `.old`.
+fn install_directory(new: &Path, target: &Path) -> Result<(), StoreError> {
     let disk = RealDisk;
-    if place.exists() {
-        let swapped = renameat2(AT_FDCWD, new, AT_FDCWD, place, RenameFlags::RENAME_EXCHANGE);
-        swapped.map_err(|errno| io_error("put in place", place)(errno.into()))?;
-        let old = beside(place, "old");
+    if target.exists() {
+        let swapped = renameat2(AT_FDCWD, new, AT_FDCWD, target, RenameFlags::RENAME_EXCHANGE);
+        swapped.map_err(|errno| io_error("move the new data directory to", target)(errno.into()))?;
+        let old = with_suffix(target, "old");
         remove(&old)?;
         disk.rename(new, &old).map_err(io_error("keep", &old))?;
     } else {
-        disk.rename(new, place).map_err(io_error("put in place", place))?;
+        disk.rename(new, target).map_err(io_error("move the new data directory to", target))?;
     }
-    let parent = place.parent().unwrap_or(Path::new("/"));
-    disk.sync_dir(parent).map_err(io_error("sync the directory of", place))
+    let parent = target.parent().unwrap_or(Path::new("/"));
+    disk.sync_dir(parent).map_err(io_error("sync the directory of", target))
 }
 
-/// `store.new` beside `store`.
-fn beside(dir: &Path, suffix: &str) -> PathBuf {
+/// Returns a sibling path with a suffix, such as `store.new` for `store`.
+fn with_suffix(dir: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(dir);
     name.push(".");
     name.push(suffix);

@@ -1,4 +1,4 @@
-//! An exported file, read and checked, and what is in it.
+//! Reads, verifies and summarizes an exported file.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,44 +9,41 @@ use xebec_kv::{Revision, State};
 use crate::disk::{DiskFile, io_error};
 use crate::error::StoreError;
 use crate::member::Member;
-use crate::raft::Image;
 use crate::snapshot::file;
+use crate::state::StateImage;
 
-/// What a state holds.
+/// A summary of a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
-    /// The cluster it was taken from.
+pub struct StateSummary {
+    /// The cluster that the state was exported from.
     pub cluster_id: String,
-    /// The newest revision.
     pub revision: Revision,
     /// The oldest readable revision.
     pub compact_revision: Revision,
-    /// The last log entry it includes.
+    /// The last log entry included in the state.
     pub applied_index: u64,
     /// The state hash, which all members of the cluster had at that entry.
     pub hash: u64,
-    /// The newest time that a leader stamped, in milliseconds since 1970.
+    /// The latest leader timestamp, in Unix milliseconds.
     pub time_ms: u64,
-    /// The members of the cluster.
     pub members: Vec<Member>,
-    /// Of all keys.
-    pub total: Usage,
-    /// By what the caller's function made of the keys.
-    pub groups: BTreeMap<String, Usage>,
-    /// Bytes of the file.
+    /// The usage of all keys.
+    pub total: KeyUsage,
+    /// The usage per group, as assigned by the caller's grouping function.
+    pub groups: BTreeMap<String, KeyUsage>,
+    /// The size of the file.
     pub file_bytes: u64,
 }
 
-/// How much there is of something, without its history.
+/// The key count and size of a set of keys, excluding history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
-    /// Keys.
+pub struct KeyUsage {
     pub keys: u64,
     /// Bytes of keys and values.
     pub bytes: u64,
 }
 
-impl Usage {
+impl KeyUsage {
     fn add(&mut self, bytes: usize) {
         self.keys += 1;
         self.bytes += bytes as u64;
@@ -56,12 +53,12 @@ impl Usage {
 /// The state in an exported file.
 pub struct SavedState {
     cluster_id: String,
-    pub(super) image: Image,
+    pub(super) image: StateImage,
     file_bytes: u64,
 }
 
 impl SavedState {
-    /// Reads and checks a file: each checksum, and the state hash of the whole.
+    /// Reads a file and verifies all checksums and the state hash.
     pub fn read(path: &Path) -> Result<SavedState, StoreError> {
         let file = File::open(path).map_err(io_error("open", path))?;
         let file_bytes = DiskFile::length(&file).map_err(io_error("read", path))?;
@@ -70,35 +67,34 @@ impl SavedState {
         Ok(SavedState { cluster_id, image, file_bytes })
     }
 
-    /// The state itself.
     pub fn state(&self) -> &State {
         &self.image.state
     }
 
-    /// What it holds. `group` names what a key belongs to.
-    pub fn summary(&self, group: impl Fn(&[u8]) -> String) -> Summary {
+    /// Summarizes the state. `group` maps a key to its group name.
+    pub fn summary(&self, group: impl Fn(&[u8]) -> String) -> StateSummary {
         summarize(self.cluster_id.clone(), &self.image, self.file_bytes, group)
     }
 }
 
-/// Reads and checks a file, and says what it holds. `group` names what a key belongs to.
-pub fn inspect(path: &Path, group: impl Fn(&[u8]) -> String) -> Result<Summary, StoreError> {
+/// Reads, verifies and summarizes a file. `group` maps a key to its group name.
+pub fn inspect(path: &Path, group: impl Fn(&[u8]) -> String) -> Result<StateSummary, StoreError> {
     SavedState::read(path).map(|saved| saved.summary(group))
 }
 
 pub(super) fn summarize(
     cluster_id: String,
-    image: &Image,
+    image: &StateImage,
     file_bytes: u64,
     group: impl Fn(&[u8]) -> String,
-) -> Summary {
-    let (mut total, mut groups) = (Usage::default(), BTreeMap::<String, Usage>::new());
+) -> StateSummary {
+    let (mut total, mut groups) = (KeyUsage::default(), BTreeMap::<String, KeyUsage>::new());
     for kv in image.state.range(b"", None) {
         let bytes = kv.key.len() + kv.value.len();
         total.add(bytes);
         groups.entry(group(&kv.key)).or_default().add(bytes);
     }
-    Summary {
+    StateSummary {
         cluster_id,
         revision: image.state.revision(),
         compact_revision: image.state.compact_revision(),

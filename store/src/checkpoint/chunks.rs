@@ -1,4 +1,4 @@
-//! Values as rows of less than 4 KiB, each with a checksum.
+//! Splits values into checksummed rows of less than 4 KiB.
 //!
 //! ```text
 //! name | chunk u16 BE  ->  crc32c u32 LE of key and contents | last u8 | part of the value
@@ -9,20 +9,20 @@ use std::iter::Peekable;
 
 use bytes::Bytes;
 
-use crate::raft::codec::invalid;
+use crate::protocol::codec::invalid;
 
-/// Well below the size from which sled stores values elsewhere.
+/// Well below the size at which sled moves values into separate blob files.
 pub(super) const CHUNK_BYTES: usize = 3_900;
 
 /// The rows of a table, in order.
 pub(super) type Rows = Peekable<sled::Iter>;
 
-/// The key of one of a value's rows.
+/// Returns the key of one of a value's rows.
 pub(super) fn row_key(name: &[u8], chunk: u16) -> Vec<u8> {
     [name, &chunk.to_be_bytes()].concat()
 }
 
-/// The rows of a value that sled keeps in its own file.
+/// Splits a value into rows that are small enough for sled's main file.
 pub(super) fn chunks(name: &[u8], bytes: &[u8]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let count = bytes.len().div_ceil(CHUNK_BYTES).max(1);
     (0..count).map(move |number| {
@@ -31,14 +31,14 @@ pub(super) fn chunks(name: &[u8], bytes: &[u8]) -> impl Iterator<Item = (Vec<u8>
     })
 }
 
-/// One row.
+/// Encodes one row.
 pub(super) fn row(key: Vec<u8>, part: &[u8], is_last: bool) -> (Vec<u8>, Vec<u8>) {
     let last = u8::from(is_last);
     let value = [&checksum(&key, last, part).to_le_bytes(), &[last][..], part].concat();
     (key, value)
 }
 
-/// The next value and its name, put together again. Its rows are neighbours, in order.
+/// Reassembles the next value from its consecutive rows, and returns it with its name.
 pub(super) fn read_value(rows: &mut Rows) -> io::Result<Option<(Vec<u8>, Bytes)>> {
     let mut bytes = Vec::new();
     for number in 0..=u16::MAX {
@@ -53,10 +53,10 @@ pub(super) fn read_value(rows: &mut Rows) -> io::Result<Option<(Vec<u8>, Bytes)>
             return Ok(Some((name.to_vec(), bytes.into())));
         }
     }
-    Err(invalid("a value has no end"))
+    Err(invalid("a value has no final chunk"))
 }
 
-/// What a row holds, and whether it is its value's last.
+/// Verifies a row's checksum. Returns whether it is its value's last row, and its payload.
 pub(super) fn check_row<'a>(key: &[u8], value: &'a [u8]) -> io::Result<(bool, &'a [u8])> {
     let (head, part) = value.split_first_chunk::<5>().ok_or_else(|| invalid("a chunk is too short"))?;
     let [a, b, c, d, last] = *head;

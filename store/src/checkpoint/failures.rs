@@ -1,4 +1,4 @@
-//! What becomes of a member whose checkpoint cannot be written.
+//! Tests of a member whose checkpoint cannot be written.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -11,32 +11,30 @@ use tokio::time::Instant;
 use xebec_kv::{Body, Op, RequestId, Txn};
 
 use super::faulty::FaultyBackend;
-use super::{Checkpointer, SledBackend, Source, StateBackend, Work};
-use crate::clock::LeaderClock;
-use crate::disk::RealDisk;
+use super::{CheckpointSource, CheckpointWriter, Checkpointer, SledBackend, StateBackend};
 use crate::disk::faulty::{Fault, Faults, FaultyDisk, Operation, When};
 use crate::disk::memory::MemoryDisk;
-use crate::instruments::Instruments;
-use crate::raft::codec::log_id;
-use crate::raft::{AppliedChanges, AppliedState, Image};
-use crate::space::Space;
+use crate::disk::{RealDisk, Space};
+use crate::metrics::Instruments;
+use crate::protocol::codec::log_id;
+use crate::runtime::{SystemClock, Workers};
+use crate::state::{AppliedChanges, AppliedState, LeaderClock, StateImage};
 use crate::wal::{EntryId, Wal, WalOptions};
-use crate::world::{SystemClock, Workers};
 use crate::{NoObserver, Tuning};
 
-fn source() -> Source {
+fn source() -> CheckpointSource {
     let disk = Arc::new(MemoryDisk::default());
     let options = WalOptions { segment_bytes: 64 << 10, cache_bytes: 1 << 20 };
     let clock = LeaderClock::new(Arc::new(SystemClock));
-    Source {
-        applied_state: Arc::new(AppliedState::new(Image::default(), Arc::new(NoObserver), clock, 0)),
+    CheckpointSource {
+        applied_state: Arc::new(AppliedState::new(StateImage::default(), Arc::new(NoObserver), clock, 0)),
         space: Arc::new(Space::new(disk.clone(), Path::new(""), 0)),
         instruments: Instruments::new(&Tuning::default()),
         wal: Wal::open(disk, Path::new("wal"), options).unwrap(),
     }
 }
 
-/// sled, but this save meets that.
+/// Returns a sled backend that injects `fault` into the save with this number.
 fn backend(dir: &Path, save: u64, fault: Fault) -> Box<dyn StateBackend> {
     let faults = Faults::default();
     faults.add(Operation::Sync, "state.sled", When::Nth(save), fault);
@@ -44,8 +42,8 @@ fn backend(dir: &Path, save: u64, fault: Fault) -> Box<dyn StateBackend> {
     Box::new(FaultyBackend::new(Box::new(sled), dir, faults))
 }
 
-/// The next state: one key more.
-fn after(before: &Image) -> Image {
+/// Returns the next state, with one more key.
+fn next_image(before: &StateImage) -> StateImage {
     let mut image = before.clone();
     let index = image.applied_index() + 1;
     let op = Op::Put { key: format!("/{index}").into(), value: "v".into(), lease: 0 };
@@ -56,82 +54,82 @@ fn after(before: &Image) -> Image {
     image
 }
 
-/// Whether a restart would find this.
-fn finds(dir: &Path, expected: &Image) -> bool {
+/// Whether a restart would load the expected state.
+fn restart_loads(dir: &Path, expected: &StateImage) -> bool {
     let found = SledBackend::new(&dir.join("state.sled")).load().unwrap();
     found.is_some_and(|found| found.state.hash() == expected.state.hash())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_costs_the_checkpoint_until_there_is_space() {
+async fn full_disk_drops_checkpoint_until_space_returns() {
     let dir = tempfile::tempdir().unwrap();
     let backend = backend(dir.path(), 2, Fault::ENOSPC);
-    let mut work = Work { backend, held: Image::default(), logged: 0, source: source() };
-    let first = after(&Image::default());
-    work.save(&first);
-    let second = after(&first);
-    work.save(&second);
-    assert!(!dir.path().join("state.sled").exists(), "it makes room");
-    let third = after(&second);
-    work.save(&third);
-    drop(work);
-    assert!(finds(dir.path(), &third), "all of it is written, and not only what is new");
+    let mut writer = CheckpointWriter { backend, stored: StateImage::default(), wal_bytes: 0, source: source() };
+    let first = next_image(&StateImage::default());
+    writer.save(&first);
+    let second = next_image(&first);
+    writer.save(&second);
+    assert!(!dir.path().join("state.sled").exists(), "the checkpoint is deleted to free space");
+    let third = next_image(&second);
+    writer.save(&third);
+    drop(writer);
+    assert!(restart_loads(dir.path(), &third), "the full state is written, not only the changes");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_waits_for_space_gets_that_of_the_checkpoint() {
+async fn checkpoint_is_deleted_when_wal_needs_space() {
     let (dir, faults) = (tempfile::tempdir().unwrap(), Faults::default());
     let mut backend = Box::new(SledBackend::new(&dir.path().join("state.sled")));
-    let held = after(&Image::default());
-    backend.save(&Image::default(), &held).unwrap();
-    // The first segment is made, and none after it.
+    let held = next_image(&StateImage::default());
+    backend.save(&StateImage::default(), &held).unwrap();
+    // Creating the first segment succeeds; all later ones fail.
     faults.add(Operation::Create, "spare-", When::Nth(1), Fault::Slow(Duration::ZERO));
     faults.add(Operation::Create, "spare-", When::Always, Fault::ENOSPC);
     let options = WalOptions { segment_bytes: 64 << 10, cache_bytes: 1 << 20 };
     let wal =
         Wal::open(Arc::new(FaultyDisk::new(Arc::new(RealDisk), faults)), &dir.path().join("wal"), options).unwrap();
-    let source = Source { wal, ..source() };
+    let source = CheckpointSource { wal, ..source() };
     source.applied_state.publish(held.clone(), AppliedChanges::default());
     let checkpointer = Checkpointer::start(backend, held, source, Duration::from_millis(10), Workers::Threads);
     let deadline = Instant::now() + Duration::from_secs(30);
     while dir.path().join("state.sled").exists() {
-        assert!(Instant::now() < deadline, "the checkpoint keeps its room");
+        assert!(Instant::now() < deadline, "the checkpoint was not deleted");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     checkpointer.stop().await;
 }
 
-/// Log and snapshots stand for it.
+/// The log and snapshots are sufficient without a checkpoint.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_panic_ends_the_checkpoints_and_not_the_member() {
+async fn panic_stops_checkpoints_but_not_member() {
     let dir = tempfile::tempdir().unwrap();
     let (source, backend) = (source(), backend(dir.path(), 1, Fault::Panic));
     let applied_state = source.applied_state.clone();
     let hour = Duration::from_secs(3600);
-    let checkpointer = Checkpointer::start(backend, Image::default(), source, hour, Workers::Threads);
-    applied_state.publish(after(&Image::default()), AppliedChanges::default());
+    let checkpointer = Checkpointer::start(backend, StateImage::default(), source, hour, Workers::Threads);
+    applied_state.publish(next_image(&StateImage::default()), AppliedChanges::default());
     checkpointer.stop().await;
-    assert!(!finds(dir.path(), &applied_state.image()));
+    assert!(!restart_loads(dir.path(), &applied_state.image()));
 }
 
-/// Set where the process may end.
-const MORTAL: &str = "XEBEC_CHECKPOINT_FAILS";
+/// Environment variable that is set in the child process, which is expected to abort.
+const CHILD_ENV: &str = "XEBEC_CHECKPOINT_FAILS";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by the next test as a separate process"]
 async fn a_broken_disk() {
-    if std::env::var(MORTAL).is_ok() {
+    if std::env::var(CHILD_ENV).is_ok() {
         let dir = tempfile::tempdir().unwrap();
         let backend = backend(dir.path(), 1, Fault::EIO);
-        let mut work = Work { backend, held: Image::default(), logged: 0, source: source() };
-        work.save(&after(&Image::default()));
+        let mut writer = CheckpointWriter { backend, stored: StateImage::default(), wal_bytes: 0, source: source() };
+        writer.save(&next_image(&StateImage::default()));
     }
 }
 
 #[test]
-fn a_checkpoint_that_fails_ends_the_process() {
-    let ourselves = std::env::current_exe().unwrap();
+fn checkpoint_io_error_aborts_process() {
+    let test_binary = std::env::current_exe().unwrap();
     let test = ["--exact", "checkpoint::failures::a_broken_disk", "--ignored"];
-    let ended = Command::new(ourselves).args(test).env(MORTAL, "1").output().unwrap();
-    assert_eq!(ended.status.signal(), Some(Signal::SIGABRT as i32), "{ended:?}");
+    let output = Command::new(test_binary).args(test).env(CHILD_ENV, "1").output().unwrap();
+    assert_eq!(output.status.signal(), Some(Signal::SIGABRT as i32), "{output:?}");
 }

@@ -1,4 +1,4 @@
-//! A checkpoint database that fails as it is told.
+//! A checkpoint backend with fault injection.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use super::StateBackend;
 use crate::disk::faulty::{Faults, Operation};
 use crate::disk::io_error;
 use crate::error::StoreError;
-use crate::raft::Image;
+use crate::state::StateImage;
 
-/// Another database, with faults: loading it meets those of [`Operation::Open`], saving those of [`Operation::Sync`], emptying
-/// those of [`Operation::Remove`]. What fails is not done.
+/// Wraps another backend. Load, save and clear trigger the faults of [`Operation::Open`], [`Operation::Sync`] and
+/// [`Operation::Remove`] respectively. A failed operation has no effect.
 pub(super) struct FaultyBackend {
     inner: Box<dyn StateBackend>,
     path: PathBuf,
@@ -22,29 +22,29 @@ impl FaultyBackend {
         FaultyBackend { inner, path: dir.join("state.sled"), faults }
     }
 
-    fn pass(&self, operation: Operation, name: &'static str) -> Result<(), StoreError> {
-        let passed: io::Result<()> = self.faults.pass(operation, &self.path);
-        passed.map_err(io_error(name, &self.path))
+    fn inject(&self, operation: Operation, name: &'static str) -> Result<(), StoreError> {
+        let result: io::Result<()> = self.faults.inject(operation, &self.path);
+        result.map_err(io_error(name, &self.path))
     }
 }
 
 impl StateBackend for FaultyBackend {
-    fn load(&mut self) -> Result<Option<Image>, StoreError> {
-        self.pass(Operation::Open, "open")?;
+    fn load(&mut self) -> Result<Option<StateImage>, StoreError> {
+        self.inject(Operation::Open, "open")?;
         self.inner.load()
     }
 
-    fn save(&mut self, before: &Image, now: &Image) -> Result<(), StoreError> {
-        self.pass(Operation::Sync, "write a checkpoint to")?;
+    fn save(&mut self, before: &StateImage, now: &StateImage) -> Result<(), StoreError> {
+        self.inject(Operation::Sync, "write a checkpoint to")?;
         self.inner.save(before, now)
     }
 
     fn clear(&mut self) -> Result<(), StoreError> {
-        self.pass(Operation::Remove, "remove")?;
+        self.inject(Operation::Remove, "remove")?;
         self.inner.clear()
     }
 
-    fn occupied(&self) -> u64 {
-        self.inner.occupied()
+    fn disk_size(&self) -> u64 {
+        self.inner.disk_size()
     }
 }

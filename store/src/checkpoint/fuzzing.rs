@@ -11,7 +11,7 @@ use super::meta::Meta;
 static TABLE: LazyLock<sled::Db> =
     LazyLock::new(|| sled::Config::new().temporary(true).open().expect("a temporary database"));
 
-/// The metadata of a checkpoint.
+/// Decodes the input as checkpoint metadata.
 pub fn checkpoint_meta(bytes: Bytes) {
     drop(Meta::decode(bytes));
 }

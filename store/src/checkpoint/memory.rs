@@ -1,41 +1,41 @@
-//! A checkpoint in memory, for members whose disk is in memory too.
+//! An in-memory checkpoint, for members with an in-memory disk.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::StateBackend;
 use crate::error::StoreError;
-use crate::raft::Image;
+use crate::state::StateImage;
 
-/// The newest image, and the one before it.
-const KEPT: usize = 2;
+/// Number of images retained: the newest and the one before it.
+const RETAINED_IMAGES: usize = 2;
 
-/// Outlives its member, as a database on disk does; clones share it.
+/// Outlives its member, like a database on disk. Clones share the same contents.
 #[derive(Clone, Default)]
-pub struct MemoryCheckpoint(Arc<Mutex<VecDeque<Image>>>);
+pub struct MemoryCheckpoint(Arc<Mutex<VecDeque<StateImage>>>);
 
 impl MemoryCheckpoint {
-    /// Takes the power away: the newest checkpoints, so many, are lost. Of two lost ones nothing is left.
+    /// Simulates a power cut that loses the newest `lost` checkpoints. Losing two leaves none.
     pub fn power_cut(&self, lost: usize) {
         let mut images = self.images();
-        let left = images.len().saturating_sub(lost);
-        images.truncate(left);
+        let remaining = images.len().saturating_sub(lost);
+        images.truncate(remaining);
     }
 
-    fn images(&self) -> MutexGuard<'_, VecDeque<Image>> {
+    fn images(&self) -> MutexGuard<'_, VecDeque<StateImage>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl StateBackend for MemoryCheckpoint {
-    fn load(&mut self) -> Result<Option<Image>, StoreError> {
+    fn load(&mut self) -> Result<Option<StateImage>, StoreError> {
         Ok(self.images().back().cloned())
     }
 
-    fn save(&mut self, _before: &Image, now: &Image) -> Result<(), StoreError> {
+    fn save(&mut self, _before: &StateImage, now: &StateImage) -> Result<(), StoreError> {
         let mut images = self.images();
         images.push_back(now.clone());
-        while images.len() > KEPT {
+        while images.len() > RETAINED_IMAGES {
             images.pop_front();
         }
         Ok(())
@@ -46,7 +46,7 @@ impl StateBackend for MemoryCheckpoint {
         Ok(())
     }
 
-    fn occupied(&self) -> u64 {
+    fn disk_size(&self) -> u64 {
         0
     }
 }

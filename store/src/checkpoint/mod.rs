@@ -1,7 +1,7 @@
-//! Brings the state to the checkpoint database, off the path of acknowledgements.
+//! Writes the state to the checkpoint database, off the write acknowledgement path.
 //!
-//! A task looks at the published state once a second and has what has changed written. The log and the snapshots alone
-//! would do to recover; the checkpoint makes a restart quick, because only the log after it is applied again.
+//! A task checks the published state once a second and saves the changes. The log and snapshots are sufficient for
+//! recovery; the checkpoint speeds up a restart, because only the log entries after it are replayed.
 
 mod block;
 mod chunks;
@@ -29,39 +29,39 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::disk::disk_is_full;
 #[cfg(any(test, feature = "testing"))]
 use crate::disk::faulty::Faults;
+use crate::disk::{Space, disk_is_full};
 use crate::error::StoreError;
-use crate::instruments::Instruments;
-use crate::raft::{AppliedState, Image};
-use crate::space::Space;
+use crate::metrics::Instruments;
+use crate::runtime::Workers;
+use crate::state::{AppliedState, StateImage};
 use crate::wal::Wal;
-use crate::world::Workers;
 
-/// A database that would take so many times what it holds is begun anew: sled uses the room of what was overwritten again, but
-/// never all of it, and gives none back.
-const BLOAT: u64 = 3;
-/// One that takes less is left alone.
-const SMALL: u64 = 8 << 20;
+/// The database is recreated if its file would grow beyond this multiple of the state size. sled reuses only part of
+/// the space of overwritten data and never returns any.
+const MAX_BLOAT_FACTOR: u64 = 3;
+/// A database below this size is never recreated.
+const MIN_BLOATED_BYTES: u64 = 8 << 20;
 
-/// After a checkpoint, the next one waits for so many times as long as that one took: under many writes it would otherwise
-/// take a quarter of the member's time, most of it for versions that are compacted soon after.
-const REST: u32 = 19;
-/// But no longer than this, so that little of the log is to be applied again after a crash.
-const LONGEST_REST: Duration = Duration::from_secs(20);
-/// Nor when about so many bytes have been written since: what the last checkpoint holds stays in memory until the next.
-const LADEN: u64 = 64 << 20;
+/// The next checkpoint waits this multiple of the previous one's duration. Under heavy writes, checkpoints would
+/// otherwise take a quarter of the member's time, mostly for versions that are compacted soon after.
+const DELAY_FACTOR: u32 = 19;
+/// Maximum of that delay, which bounds the log to replay after a crash.
+const MAX_DELAY: Duration = Duration::from_secs(20);
+/// The delay is skipped once about this many log bytes were written, because the last checkpoint's state stays in
+/// memory until the next one.
+const MAX_UNCHECKPOINTED_BYTES: u64 = 64 << 20;
 
-/// Which database a member has.
+/// The checkpoint backend of a member.
 #[derive(Clone)]
 pub enum Checkpoint {
     /// sled, in `state.sled/`.
     Sled,
-    /// One in memory.
+    /// In memory.
     #[cfg(any(test, feature = "testing"))]
     Memory(MemoryCheckpoint),
-    /// One that fails as it is told.
+    /// Another backend with fault injection.
     #[cfg(any(test, feature = "testing"))]
     Faulty(Box<Checkpoint>, Faults),
 }
@@ -80,91 +80,92 @@ impl Checkpoint {
     }
 }
 
-/// A log that waits for space is not waited for.
-const SETTLING: Duration = Duration::from_secs(3);
+/// Timeout for flushing the log before a checkpoint, so that a log blocked on disk space is not awaited.
+const WAL_SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A database that holds the state as of some entry of the log.
+/// A database that holds the state as of some log entry.
 pub(crate) trait StateBackend: Send {
-    /// The state it holds. A damaged database is emptied, and gives none.
-    fn load(&mut self) -> Result<Option<Image>, StoreError>;
+    /// Loads the stored state. A damaged database is cleared and yields `None`.
+    fn load(&mut self) -> Result<Option<StateImage>, StoreError>;
 
-    /// Makes `now` what it holds, durably. `before` is what it held.
-    fn save(&mut self, before: &Image, now: &Image) -> Result<(), StoreError>;
+    /// Durably replaces the stored state `before` with `now`.
+    fn save(&mut self, before: &StateImage, now: &StateImage) -> Result<(), StoreError>;
 
-    /// Empties it, which frees its room on the disk.
+    /// Clears the database and frees its disk space.
     fn clear(&mut self) -> Result<(), StoreError>;
 
-    /// Bytes that it takes on the disk, about.
-    fn occupied(&self) -> u64;
+    /// Returns the approximate size on disk, in bytes.
+    fn disk_size(&self) -> u64;
 }
 
-/// Where checkpoints come from, and what they must regard.
-pub(crate) struct Source {
+/// The state to checkpoint, and the log and disk space that constrain checkpointing.
+pub(crate) struct CheckpointSource {
     pub(crate) applied_state: Arc<AppliedState>,
     pub(crate) space: Arc<Space>,
     pub(crate) instruments: Instruments,
     pub(crate) wal: Wal,
 }
 
-/// The task that has checkpoints written.
+/// The background task that writes checkpoints.
 pub(crate) struct Checkpointer {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
 impl Checkpointer {
-    /// Starts it. `held` is what the backend holds.
+    /// Starts the task. `stored` is the state currently stored in the backend.
     pub(crate) fn start(
         backend: Box<dyn StateBackend>,
-        held: Image,
-        source: Source,
+        stored: StateImage,
+        source: CheckpointSource,
         interval: Duration,
         workers: Workers,
     ) -> Checkpointer {
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(run(Work { backend, held, logged: 0, source }, interval, workers, stopped));
+        let task =
+            tokio::spawn(run(CheckpointWriter { backend, stored, wal_bytes: 0, source }, interval, workers, stopped));
         Checkpointer { stop, task }
     }
 
-    /// Writes a last checkpoint and ends.
+    /// Writes a final checkpoint and stops the task.
     pub(crate) async fn stop(self) {
         drop(self.stop);
         if self.task.await.is_err() {
-            tracing::error!("the last checkpoint was not written");
+            tracing::error!("failed to write the final checkpoint");
         }
     }
 }
 
-async fn run(mut work: Work, interval: Duration, workers: Workers, mut stopped: oneshot::Receiver<()>) {
+async fn run(mut writer: CheckpointWriter, interval: Duration, workers: Workers, mut stopped: oneshot::Receiver<()>) {
     let mut due = Instant::now() + interval;
     loop {
         let stopping = timeout(interval, &mut stopped).await.is_ok();
         let start = Instant::now();
-        if !stopping && start < due && !work.is_laden() && !work.is_in_the_way() {
+        if !stopping && start < due && !writer.has_large_backlog() && !writer.blocks_wal() {
             continue;
         }
-        let (now, wal) = (work.source.applied_state.image(), work.source.wal.clone());
-        let is_in_the_way = work.is_in_the_way();
-        if !is_in_the_way && (!work.is_due(&now) || !is_settled(&wal).await) {
+        let (now, wal) = (writer.source.applied_state.image(), writer.source.wal.clone());
+        let blocks_wal = writer.blocks_wal();
+        if !blocks_wal && (!writer.is_due(&now) || !is_settled(&wal).await) {
             if stopping {
                 return;
             }
             continue;
         }
-        let saved = workers.run_aside("xebec-checkpoint", move || {
-            if is_in_the_way {
-                work.give_way()
+        let saved = workers.run_low_priority("xebec-checkpoint", move || {
+            if blocks_wal {
+                writer.free_space()
             } else {
-                work.save(&now)
+                writer.save(&now)
             }
-            work
+            writer
         });
         match saved.await {
-            Ok(back) => {
-                work = back;
-                due = Instant::now() + rest(start.elapsed(), interval);
+            Ok(returned) => {
+                writer = returned;
+                due = Instant::now() + next_delay(start.elapsed(), interval);
             }
-            Err(error) => return tracing::error!(%error, "writing a checkpoint panicked: no more are written"),
+            Err(error) => return tracing::error!(%error, "checkpoint writer panicked; checkpoints are disabled"),
         }
         if stopping {
             return;
@@ -172,83 +173,85 @@ async fn run(mut work: Work, interval: Duration, workers: Workers, mut stopped: 
     }
 }
 
-/// Whether the log has on disk what led to the state; see [`Wal::settle`].
+/// Whether the log entries behind the state are on disk; see [`Wal::wait_until_durable`].
 async fn is_settled(wal: &Wal) -> bool {
-    timeout(SETTLING, wal.settle()).await.is_ok_and(|settled| settled.is_ok())
+    timeout(WAL_SETTLE_TIMEOUT, wal.wait_until_durable()).await.is_ok_and(|settled| settled.is_ok())
 }
 
-struct Work {
+struct CheckpointWriter {
     backend: Box<dyn StateBackend>,
-    held: Image,
-    /// Bytes that had been written to the log when it was.
-    logged: u64,
-    source: Source,
+    stored: StateImage,
+    /// Total log bytes written as of the last checkpoint.
+    wal_bytes: u64,
+    source: CheckpointSource,
 }
 
-/// How long to leave the database alone after a checkpoint that took so long.
-fn rest(took: Duration, interval: Duration) -> Duration {
-    (took * REST).min(LONGEST_REST).max(interval)
+/// Returns the delay before the next checkpoint, given how long the last one took.
+fn next_delay(took: Duration, interval: Duration) -> Duration {
+    (took * DELAY_FACTOR).min(MAX_DELAY).max(interval)
 }
 
-impl Work {
-    /// Whether much has been written since the last checkpoint.
-    fn is_laden(&self) -> bool {
-        self.written() >= LADEN
+impl CheckpointWriter {
+    /// Whether enough was written since the last checkpoint to skip the delay.
+    fn has_large_backlog(&self) -> bool {
+        self.written() >= MAX_UNCHECKPOINTED_BYTES
     }
 
-    /// Whether it has room that the log needs for its next segment, without which not even deletes are taken.
-    fn is_in_the_way(&self) -> bool {
-        self.held.applied.is_some() && self.source.wal.waits_for_space()
+    /// Whether the checkpoint occupies space that the log needs for its next segment. Without that segment even deletes
+    /// are rejected.
+    fn blocks_wal(&self) -> bool {
+        self.stored.applied.is_some() && self.source.wal.waits_for_space()
     }
 
-    /// Bytes that were written to the log since the last checkpoint.
+    /// Returns the log bytes written since the last checkpoint.
     fn written(&self) -> u64 {
-        self.source.wal.written() - self.logged
+        self.source.wal.written() - self.wal_bytes
     }
 
-    /// Whether there is something new. Not while space is short: the log and the snapshots need it more.
-    fn is_due(&self, now: &Image) -> bool {
-        now.applied != self.held.applied && !self.source.space.short() && !self.source.wal.waits_for_space()
+    /// Whether the state has changed and a checkpoint may be written. Returns false while disk space is low, because
+    /// the log and snapshots have priority.
+    fn is_due(&self, now: &StateImage) -> bool {
+        now.applied != self.stored.applied && !self.source.space.is_low() && !self.source.wal.waits_for_space()
     }
 
-    fn save(&mut self, now: &Image) {
-        let (start, logged, held) = (Instant::now(), self.source.wal.written(), now.state.bytes());
-        if is_bloated(self.backend.occupied() + self.written().min(held), held) {
-            self.begin_anew();
+    fn save(&mut self, now: &StateImage) {
+        let (start, wal_bytes, state_bytes) = (Instant::now(), self.source.wal.written(), now.state.bytes());
+        if is_bloated(self.backend.disk_size() + self.written().min(state_bytes), state_bytes) {
+            self.recreate();
         }
-        match self.backend.save(&self.held, now) {
+        match self.backend.save(&self.stored, now) {
             Ok(()) => {
                 self.source.instruments.checkpointed(start.elapsed());
-                (self.held, self.logged) = (now.clone(), logged);
+                (self.stored, self.wal_bytes) = (now.clone(), wal_bytes);
             }
-            Err(error) if is_full(&error) => self.give_way(),
+            Err(error) if is_full(&error) => self.free_space(),
             Err(error) => self.stop(&error),
         }
     }
 
-    /// The checkpoint is what a member can do without: it makes room for the rest.
-    fn give_way(&mut self) {
-        tracing::warn!("the disk is full: the checkpoint is given up until there is space");
-        self.begin_anew();
+    /// Deletes the checkpoint, which is optional, to free disk space.
+    fn free_space(&mut self) {
+        tracing::warn!("disk is full; deleting the checkpoint until space is available");
+        self.recreate();
     }
 
-    /// Until it is written again, snapshots and log stand for it.
-    fn begin_anew(&mut self) {
-        self.held = Image::default();
+    /// Clears the database. Until the next checkpoint, recovery uses the snapshots and the log.
+    fn recreate(&mut self) {
+        self.stored = StateImage::default();
         if let Err(error) = self.backend.clear() {
             self.stop(&error);
         }
     }
 
     fn stop(&self, error: &StoreError) -> ! {
-        tracing::error!(?error, "cannot write a checkpoint: stopping at once, the disk is not to be trusted");
+        tracing::error!(?error, "failed to write a checkpoint; aborting because the disk is unreliable");
         self.source.space.disk().give_up()
     }
 }
 
-/// Whether a database that takes so much when it holds so much is to be begun anew.
-fn is_bloated(occupied: u64, held: u64) -> bool {
-    occupied > SMALL.max(held.saturating_mul(BLOAT))
+/// Whether a database of `disk_size` bytes that stores `state_bytes` bytes of state should be recreated.
+fn is_bloated(disk_size: u64, state_bytes: u64) -> bool {
+    disk_size > MIN_BLOATED_BYTES.max(state_bytes.saturating_mul(MAX_BLOAT_FACTOR))
 }
 
 fn is_full(error: &StoreError) -> bool {

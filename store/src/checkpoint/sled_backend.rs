@@ -1,18 +1,19 @@
-//! The state in sled, hardened.
+//! The sled checkpoint backend, hardened against power loss.
 //!
-//! sled 0.34 does not survive a power cut as it comes: its flush starts writing but does not wait for the disk. So:
-//! its file is synced by us after each flush, and its directory after creation; rows have less than 4 KiB, because larger
-//! ones go to files that nobody syncs; each row carries a checksum ([`super::chunks`]); batches are small; it
-//! is opened behind `catch_unwind`; and what it holds counts only if the state hash is right. Otherwise it is thrown
-//! away, and snapshots and log take its place.
+//! sled 0.34 does not survive a power cut on its own: its flush starts writes but does not wait for the disk. This
+//! backend therefore syncs sled's file after each flush and its directory after creation. Rows are under 4 KiB, because
+//! larger ones go to blob files that are never synced. Each row has a checksum ([`super::chunks`]), batches are small,
+//! and sled is opened inside `catch_unwind`. The contents are used only if the state hash matches; otherwise they are
+//! discarded and recovery uses the snapshots and the log.
 //!
 //! ```text
-//! versions: the versions, in blocks (block.rs)
-//! meta:     one value without a name (meta.rs)
+//! versions: key versions, in blocks (block.rs)
+//! meta:     one value with an empty name (meta.rs)
 //! ```
 //!
-//! Order of a save: remove what the *previous* save made superfluous, add new versions, replace meta in one batch,
-//! flush, sync. Whenever it is interrupted, the versions of the meta that is found are there, with some too many.
+//! A save removes the versions that the *previous* save made obsolete, adds new versions, replaces the metadata in one
+//! batch, flushes and syncs. Wherever it is interrupted, all versions of the stored metadata are present, possibly with
+//! some extra ones.
 
 use std::fs::File;
 use std::io;
@@ -25,17 +26,17 @@ use sled::{Batch, Db, Tree};
 use xebec_kv::{State, VersionChange, VersionRecord, VersionRef};
 
 use super::StateBackend;
-use super::block::{Block, Name, Packer, name};
+use super::block::{Block, Packer, VersionName, name};
 use super::chunks::{chunks, read_value, row_key};
 use super::meta::{self, Meta};
-use crate::damage::is_damage;
+use crate::disk::corruption::is_damage;
 use crate::disk::{RealDisk, die, disk_is_full, io_error};
 use crate::error::StoreError;
-use crate::raft::Image;
-use crate::raft::codec::invalid;
+use crate::protocol::codec::invalid;
+use crate::state::StateImage;
 
-/// Rows of a batch, about. Larger batches stall everything that shares the disk.
-const BATCH: usize = 64;
+/// Approximate rows per batch. Larger batches stall everything else that uses the disk.
+const BATCH_ROWS: usize = 64;
 const CACHE_BYTES: u64 = 8 << 20;
 const LOCK_TRIES: u32 = 100;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
@@ -44,42 +45,42 @@ const LOCK_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct SledBackend {
     dir: PathBuf,
     open: Option<Database>,
-    /// Versions that the state held by the database no longer has.
-    superfluous: Vec<Name>,
+    /// Versions in the database that are no longer part of the stored state.
+    obsolete: Vec<VersionName>,
 }
 
 struct Database {
     db: Db,
     versions: Tree,
     meta: Tree,
-    /// sled's file, opened once more to sync it.
+    /// A second handle to sled's file, for syncing it.
     file: File,
 }
 
-/// Versions that the state held by the database no longer has.
+/// Versions in the database that are no longer part of the stored state.
 #[derive(Default)]
 struct ObsoleteVersions {
-    superfluous: Vec<Name>,
-    /// The newest superfluous version of each key of which nothing shows that they are.
-    buried: Vec<Name>,
+    obsolete: Vec<VersionName>,
+    /// For each key whose remaining versions do not reveal that it has obsolete ones, the newest of those.
+    buried: Vec<VersionName>,
 }
 
 impl SledBackend {
     pub(crate) fn new(dir: &Path) -> SledBackend {
-        SledBackend { dir: dir.to_owned(), open: None, superfluous: Vec::new() }
+        SledBackend { dir: dir.to_owned(), open: None, obsolete: Vec::new() }
     }
 
-    fn try_load(&mut self) -> io::Result<Option<Image>> {
+    fn try_load(&mut self) -> io::Result<Option<StateImage>> {
         let open = Database::open(&self.dir)?;
         let found = open.image();
         self.open = Some(open);
-        let Some((image, superfluous)) = found? else { return Ok(None) };
-        self.superfluous = superfluous;
+        let Some((image, obsolete)) = found? else { return Ok(None) };
+        self.obsolete = obsolete;
         Ok(Some(image))
     }
 
-    /// Opens and reads; a panic of sled counts as damage.
-    fn guarded_load(&mut self) -> io::Result<Option<Image>> {
+    /// Opens and reads the database. A panic in sled is treated as corruption.
+    fn guarded_load(&mut self) -> io::Result<Option<StateImage>> {
         catch_unwind(AssertUnwindSafe(|| self.try_load())).unwrap_or_else(|_| Err(invalid("sled panicked")))
     }
 
@@ -99,20 +100,20 @@ impl SledBackend {
         }
     }
 
-    fn try_save(&mut self, before: &Image, now: &Image) -> io::Result<()> {
-        let superfluous = std::mem::take(&mut self.superfluous);
+    fn try_save(&mut self, before: &StateImage, now: &StateImage) -> io::Result<()> {
+        let obsolete = std::mem::take(&mut self.obsolete);
         let open = self.opened()?;
-        open.remove(superfluous)?;
-        let ObsoleteVersions { superfluous, buried } = open.add_versions(before, now)?;
+        open.remove(obsolete)?;
+        let ObsoleteVersions { obsolete, buried } = open.add_versions(before, now)?;
         open.replace_meta(now, &buried)?;
         open.sync()?;
-        self.superfluous = superfluous;
+        self.obsolete = obsolete;
         Ok(())
     }
 
-    /// As far as a save comes that is interrupted before it replaces the meta.
+    /// Simulates a save that is interrupted before it replaces the metadata.
     #[cfg(test)]
-    pub(super) fn add_versions_only(&mut self, before: &Image, now: &Image) -> io::Result<()> {
+    pub(super) fn add_versions_only(&mut self, before: &StateImage, now: &StateImage) -> io::Result<()> {
         let open = self.opened()?;
         open.add_versions(before, now)?;
         open.sync()
@@ -121,59 +122,59 @@ impl SledBackend {
 
 #[cfg(test)]
 impl SledBackend {
-    /// Versions that are stored, whether they count or not.
+    /// Returns the number of stored versions, including obsolete ones.
     pub(super) fn rows(&mut self) -> usize {
-        let open = self.opened().expect("it opens");
+        let open = self.opened().expect("the database opens");
         open.records().count()
     }
 
-    /// Blocks that are stored.
+    /// Returns the number of stored blocks.
     pub(super) fn blocks(&mut self) -> usize {
-        let open = self.opened().expect("it opens");
+        let open = self.opened().expect("the database opens");
         let first = |row: &sled::IVec| row.ends_with(&[0, 0]);
-        open.versions.iter().keys().filter(|row| first(row.as_ref().expect("it reads"))).count()
+        open.versions.iter().keys().filter(|row| first(row.as_ref().expect("the row is readable"))).count()
     }
 
-    /// How large the meta is.
+    /// Returns the size of the metadata.
     pub(super) fn meta_bytes(&mut self) -> usize {
-        let open = self.opened().expect("it opens");
-        open.read_meta().expect("it is whole").map_or(0, |meta| meta.len())
+        let open = self.opened().expect("the database opens");
+        open.read_meta().expect("the metadata is intact").map_or(0, |meta| meta.len())
     }
 
-    /// Writes a meta as a later program would.
+    /// Writes metadata as a newer release would.
     pub(super) fn write_newer_meta(&mut self) {
-        let meta = meta::of_a_later_program();
-        let open = self.opened().expect("it opens");
-        chunks(&[], &meta).for_each(|(key, value)| drop(open.meta.insert(key, value).expect("it writes")));
-        open.sync().expect("it syncs");
+        let meta = meta::from_newer_release();
+        let open = self.opened().expect("the database opens");
+        chunks(&[], &meta).for_each(|(key, value)| drop(open.meta.insert(key, value).expect("the insert succeeds")));
+        open.sync().expect("the sync succeeds");
     }
 }
 
 impl StateBackend for SledBackend {
-    fn load(&mut self) -> Result<Option<Image>, StoreError> {
+    fn load(&mut self) -> Result<Option<StateImage>, StoreError> {
         match self.guarded_load() {
             Ok(image) => Ok(image),
-            Err(error) if !makes_worthless(&error) => Err(io_error("open", &self.dir)(error)),
+            Err(error) if !should_discard(&error) => Err(io_error("open", &self.dir)(error)),
             Err(error) => {
-                tracing::warn!(%error, dir = %self.dir.display(), "discarding the checkpoint, it cannot be used");
+                tracing::warn!(%error, dir = %self.dir.display(), "discarding an unusable checkpoint");
                 self.discard().map_err(io_error("remove", &self.dir))?;
                 Ok(None)
             }
         }
     }
 
-    fn save(&mut self, before: &Image, now: &Image) -> Result<(), StoreError> {
+    fn save(&mut self, before: &StateImage, now: &StateImage) -> Result<(), StoreError> {
         let saved = catch_unwind(AssertUnwindSafe(|| self.try_save(before, now)));
         let saved = saved.unwrap_or_else(|_| Err(invalid("sled panicked")));
         saved.map_err(io_error("write a checkpoint to", &self.dir))
     }
 
     fn clear(&mut self) -> Result<(), StoreError> {
-        self.superfluous.clear();
+        self.obsolete.clear();
         self.discard().map_err(io_error("remove", &self.dir))
     }
 
-    fn occupied(&self) -> u64 {
+    fn disk_size(&self) -> u64 {
         std::fs::metadata(self.dir.join("db")).map_or(0, |file| file.len())
     }
 }
@@ -185,29 +186,29 @@ impl Database {
         let db = open_db(dir)?;
         let (versions, meta) = (db.open_tree("versions")?, db.open_tree("meta")?);
         let file = File::open(dir.join("db"))?;
-        sync_names(dir)?;
+        sync_created_files(dir)?;
         Ok(Database { db, versions, meta, file })
     }
 
-    /// What the database holds, checked by the state hash; and the versions in it that are none of that state.
-    fn image(&self) -> io::Result<Option<(Image, Vec<Name>)>> {
+    /// Returns the stored state, verified by its hash, and the stored versions that are not part of it.
+    fn image(&self) -> io::Result<Option<(StateImage, Vec<VersionName>)>> {
         let Some(meta) = self.read_meta()? else { return Ok(None) };
         let Meta { applied, membership, header, buried } = Meta::decode(meta)?;
         let mut found = 0;
-        let records = self.records().inspect(|_| found += 1).map(|record| record.map_err(Failure));
-        let lies =
+        let records = self.records().inspect(|_| found += 1).map(|record| record.map_err(LoadError));
+        let is_buried =
             |record: &VersionRecord| buried.get(&record.key).is_some_and(|newest| record.mod_revision <= *newest);
-        let records = records.filter(|record| !record.as_ref().is_ok_and(lies));
-        let state = State::restore(&header, records).map_err(|Failure(error)| error)?;
-        let superfluous = if found > state.versions() { self.foreign_to(&state)? } else { Vec::new() };
-        Ok(Some((Image { state: state.into(), applied, membership }, superfluous)))
+        let records = records.filter(|record| !record.as_ref().is_ok_and(is_buried));
+        let state = State::restore(&header, records).map_err(|LoadError(error)| error)?;
+        let obsolete = if found > state.versions() { self.versions_not_in(&state)? } else { Vec::new() };
+        Ok(Some((StateImage { state: state.into(), applied, membership }, obsolete)))
     }
 
     fn read_meta(&self) -> io::Result<Option<Bytes>> {
         Ok(read_value(&mut self.meta.iter().peekable())?.map(|(_, meta)| meta))
     }
 
-    /// The versions that are stored, each key's oldest first.
+    /// Returns the stored versions, oldest first for each key.
     fn records(&self) -> impl Iterator<Item = io::Result<VersionRecord>> {
         let mut rows = self.versions.iter().peekable();
         let blocks = std::iter::from_fn(move || Block::read(&mut rows).transpose());
@@ -217,65 +218,65 @@ impl Database {
         })
     }
 
-    /// The versions that the state does not hold: a crash left them before they were removed, or before the meta that
-    /// they belong to was written.
-    fn foreign_to(&self, state: &State) -> io::Result<Vec<Name>> {
-        let mut foreign = Vec::new();
+    /// Returns the stored versions that are not part of `state`. A crash leaves such versions if it happens before they
+    /// are removed, or before their metadata is written.
+    fn versions_not_in(&self, state: &State) -> io::Result<Vec<VersionName>> {
+        let mut extra = Vec::new();
         for record in self.records() {
             let VersionRecord { key, mod_revision, .. } = record?;
-            if !state.holds(&key, mod_revision) {
-                foreign.push(name(&key, mod_revision));
+            if !state.has_version(&key, mod_revision) {
+                extra.push(name(&key, mod_revision));
             }
         }
-        Ok(foreign)
+        Ok(extra)
     }
 
-    /// Adds what is new, and names what is not needed any more.
-    fn add_versions(&self, before: &Image, now: &Image) -> io::Result<ObsoleteVersions> {
-        let (mut added, mut forgotten) = (Vec::new(), ObsoleteVersions::default());
+    /// Adds the new versions and returns the obsolete ones.
+    fn add_versions(&self, before: &StateImage, now: &StateImage) -> io::Result<ObsoleteVersions> {
+        let (mut added, mut outdated) = (Vec::new(), ObsoleteVersions::default());
         let named = |version: VersionRef<'_>| name(version.key(), version.mod_revision());
         for change in now.state.changes_since(&before.state) {
             match change {
                 VersionChange::Added(version) => added.push(version),
-                VersionChange::Removed(version) => forgotten.superfluous.push(named(version)),
-                VersionChange::Buried(newest) => forgotten.buried.push(named(newest)),
+                VersionChange::Removed(version) => outdated.obsolete.push(named(version)),
+                VersionChange::Buried(newest) => outdated.buried.push(named(newest)),
             }
         }
         added.sort_unstable_by_key(|version| (version.mod_revision(), version.key().len(), version.key()));
-        let (mut limited, mut packer) = (BatchWriter::new(&self.versions), Packer::default());
+        let (mut writer, mut packer) = (BatchWriter::new(&self.versions), Packer::default());
         for version in added {
-            limited.change(|batch| packer.add(&version.record(), batch))?;
+            writer.change(|batch| packer.add(&version.record(), batch))?;
         }
-        limited.change(|batch| packer.finish(batch))?;
-        limited.finish()?;
-        Ok(forgotten)
+        writer.change(|batch| packer.finish(batch))?;
+        writer.finish()?;
+        Ok(outdated)
     }
 
-    /// Removes versions, a key's oldest first: if it is interrupted, what is left of a key is its newest.
-    fn remove(&self, mut superfluous: Vec<Name>) -> io::Result<()> {
-        superfluous.sort_unstable();
-        let mut limited = BatchWriter::new(&self.versions);
-        let mut rest = &superfluous[..];
+    /// Removes versions, oldest first for each key, so that an interruption leaves a key's newest versions.
+    fn remove(&self, mut obsolete: Vec<VersionName>) -> io::Result<()> {
+        obsolete.sort_unstable();
+        let mut writer = BatchWriter::new(&self.versions);
+        let mut rest = &obsolete[..];
         while let Some(first) = rest.first() {
             let mut block = self.block_of(first)?;
-            let lost = block.as_mut().map_or(0, |block| block.lose(rest));
-            if let Some(block) = block.filter(|_| lost > 0) {
-                limited.change(|batch| block.store(batch))?;
+            let consumed = block.as_mut().map_or(0, |block| block.mark_removed(rest));
+            if let Some(block) = block.filter(|_| consumed > 0) {
+                writer.change(|batch| block.store(batch))?;
             }
-            rest = &rest[lost.max(1)..];
+            rest = &rest[consumed.max(1)..];
         }
-        limited.finish()
+        writer.finish()
     }
 
-    /// The block that holds a version, if one does.
-    fn block_of(&self, version: &Name) -> io::Result<Option<Block>> {
+    /// Returns the block that would contain a version, if any.
+    fn block_of(&self, version: &VersionName) -> io::Result<Option<Block>> {
         let Some(row) = self.versions.range(..=row_key(version, u16::MAX)).next_back() else { return Ok(None) };
         let (key, _) = row?;
         let block = &key[..key.len().saturating_sub(2)];
         Block::read(&mut self.versions.scan_prefix(block).peekable())
     }
 
-    fn replace_meta(&self, image: &Image, buried: &[Name]) -> io::Result<()> {
+    fn replace_meta(&self, image: &StateImage, buried: &[VersionName]) -> io::Result<()> {
         let bytes = meta::encode(image, buried)?;
         let mut batch = Batch::default();
         self.meta.iter().keys().try_for_each(|key| key.map(|key| batch.remove(key)))?;
@@ -292,26 +293,26 @@ impl Database {
     }
 }
 
-/// An error of the disk or of the contents.
-struct Failure(io::Error);
+/// An I/O error or invalid contents.
+struct LoadError(io::Error);
 
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Failure {
-        Failure(error)
+impl From<io::Error> for LoadError {
+    fn from(error: io::Error) -> LoadError {
+        LoadError(error)
     }
 }
 
-impl From<xebec_kv::RestoreError> for Failure {
-    fn from(error: xebec_kv::RestoreError) -> Failure {
-        Failure(invalid(error))
+impl From<xebec_kv::RestoreError> for LoadError {
+    fn from(error: xebec_kv::RestoreError) -> LoadError {
+        LoadError(invalid(error))
     }
 }
 
-/// Collects changes and applies them whenever there are enough.
+/// Collects changes and applies them in batches of bounded size.
 struct BatchWriter<'a> {
     tree: &'a Tree,
     batch: Batch,
-    /// Blocks in the batch.
+    /// Number of blocks in the current batch.
     count: usize,
 }
 
@@ -320,10 +321,10 @@ impl<'a> BatchWriter<'a> {
         BatchWriter { tree, batch: Batch::default(), count: 0 }
     }
 
-    /// Makes a change, which says how many blocks it touched. It comes to the table as a whole or not at all.
+    /// Adds a change that returns how many blocks it touched. Each change is applied atomically.
     fn change(&mut self, change: impl FnOnce(&mut Batch) -> usize) -> io::Result<()> {
         self.count += change(&mut self.batch);
-        if self.count < BATCH {
+        if self.count < BATCH_ROWS {
             return Ok(());
         }
         self.count = 0;
@@ -335,15 +336,15 @@ impl<'a> BatchWriter<'a> {
     }
 }
 
-/// Whether what is there is of no use, or must give way because the disk is full. What sled itself complains about is of no
-/// use; what the system refuses to sled, a lock that is held and a newer version say nothing about it.
-fn makes_worthless(error: &io::Error) -> bool {
-    let kept = matches!(error.kind(), io::ErrorKind::ResourceBusy | io::ErrorKind::Unsupported);
-    is_damage(error) || disk_is_full(error) || (error.raw_os_error().is_none() && !kept)
+/// Whether the database should be discarded: it is damaged, sled itself reports an error, or the disk is full. Other OS
+/// errors, a held lock and a newer format version do not indicate bad contents.
+fn should_discard(error: &io::Error) -> bool {
+    let is_harmless = matches!(error.kind(), io::ErrorKind::ResourceBusy | io::ErrorKind::Unsupported);
+    is_damage(error) || disk_is_full(error) || (error.raw_os_error().is_none() && !is_harmless)
 }
 
-/// Opens sled, waiting for a moment if it is open: threads of one that was just closed may still hold its lock. The
-/// lock of the whole data directory has made sure that no other process is meant.
+/// Opens sled, retrying briefly while it is locked: threads of a just-closed instance may still hold the lock. The data
+/// directory lock already rules out other processes.
 #[expect(clippy::disallowed_methods, reason = "sled is opened on a thread of its own")]
 fn open_db(dir: &Path) -> io::Result<Db> {
     let mut tries = 0;
@@ -359,7 +360,7 @@ fn open_db(dir: &Path) -> io::Result<Db> {
     }
 }
 
-/// sled refuses to open beside a snapshot of its own that it had not finished.
+/// Removes unfinished sled snapshots, which would prevent it from opening.
 fn remove_unfinished(dir: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
@@ -370,8 +371,8 @@ fn remove_unfinished(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the files that sled has created durable, names included.
-fn sync_names(dir: &Path) -> io::Result<()> {
+/// Syncs the files that sled has created, and their directory entries.
+fn sync_created_files(dir: &Path) -> io::Result<()> {
     for name in ["conf", "db", "blobs", "."] {
         match File::open(dir.join(name)) {
             Ok(file) => file.sync_all()?,
@@ -390,15 +391,15 @@ mod tests {
     use nix::errno::Errno;
 
     use super::*;
-    use crate::damage::too_new;
+    use crate::disk::corruption::too_new;
 
     #[test]
-    fn a_database_is_thrown_away_for_what_it_is_and_not_for_what_the_system_lacks() {
-        let of = |errno: Errno| makes_worthless(&io::Error::from_raw_os_error(errno as i32));
-        assert!(of(Errno::EIO) && of(Errno::ENOSPC));
-        assert!(!of(Errno::EMFILE) && !of(Errno::ENOMEM) && !of(Errno::EACCES));
-        assert!(makes_worthless(&invalid("a bad checksum")) && makes_worthless(&io::Error::other("a bug of sled")));
-        assert!(!makes_worthless(&io::Error::new(io::ErrorKind::ResourceBusy, "locked")));
-        assert!(!makes_worthless(&too_new("a checkpoint", 2, 1)));
+    fn database_is_discarded_for_damage_but_not_resource_errors() {
+        let discards = |errno: Errno| should_discard(&io::Error::from_raw_os_error(errno as i32));
+        assert!(discards(Errno::EIO) && discards(Errno::ENOSPC));
+        assert!(!discards(Errno::EMFILE) && !discards(Errno::ENOMEM) && !discards(Errno::EACCES));
+        assert!(should_discard(&invalid("a bad checksum")) && should_discard(&io::Error::other("a bug of sled")));
+        assert!(!should_discard(&io::Error::new(io::ErrorKind::ResourceBusy, "locked")));
+        assert!(!should_discard(&too_new("a checkpoint", 2, 1)));
     }
 }

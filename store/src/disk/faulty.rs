@@ -1,52 +1,52 @@
-//! A disk that fails as it is told: late, short, full, broken or lying.
+//! A disk with fault injection: delays, short writes, I/O errors and corrupted data.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::{Disk, DiskFile, Lock};
-use crate::world::Workers;
+use super::{DirLock, Disk, DiskFile};
+use crate::runtime::Workers;
 
-/// What a disk is asked to do.
+/// A disk operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// Making a directory.
+    /// Creating a directory.
     CreateDir,
-    /// Listing one.
+    /// Listing a directory.
     List,
-    /// Making a file.
+    /// Creating a file.
     Create,
-    /// Opening one.
+    /// Opening a file.
     Open,
-    /// Renaming.
+    /// Renaming a file.
     Rename,
-    /// Removing.
+    /// Removing a file.
     Remove,
-    /// Making names durable.
+    /// Syncing a directory.
     SyncDir,
     /// Writing to a file.
     Write,
-    /// Reading from one.
+    /// Reading from a file.
     Read,
-    /// Asking for its length.
+    /// Querying a file's length.
     Length,
-    /// Making its contents durable.
+    /// Syncing a file.
     Sync,
 }
 
-/// What happens instead.
+/// The fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing is done, and the system answers with this error, for example [`Fault::EIO`].
+    /// The operation has no effect and fails with this errno, for example [`Fault::EIO`].
     Fail(i32),
-    /// It is done, but only after so long.
+    /// The operation succeeds after this delay.
     Slow(Duration),
-    /// Of a write, the first half is done, then the disk is full.
+    /// A write stores only its first half and then fails with a full disk.
     Short,
-    /// One bit in the middle of what is written or read is the other.
+    /// One bit in the middle of the written or read data is flipped.
     BitFlip,
-    /// Whoever does it panics, as sled may.
+    /// The calling thread panics, as it may in sled.
     Panic,
 }
 
@@ -57,60 +57,61 @@ impl Fault {
     pub const ENOSPC: Fault = Fault::Fail(nix::libc::ENOSPC);
 }
 
-/// On which of its operations a disk fails.
+/// Which occurrences of an operation fail.
 #[derive(Clone, Copy, Debug)]
 pub enum When {
-    /// On all.
+    /// All of them.
     Always,
-    /// On the n-th from now, counted from 1, and on no other.
+    /// Only the n-th from now, counted from 1.
     Nth(u64),
-    /// On one of so many, drawn from a seed.
+    /// A pseudo-random fraction.
     OneIn {
-        /// Of how many.
+        /// On average, one in this many fails.
         of: u64,
-        /// The same seed draws the same.
+        /// The same seed gives the same sequence.
         seed: u64,
     },
 }
 
-/// Tells a disk how to fail. Clones tell the same disk.
+/// The fault injection rules of a disk. Clones share the same rules.
 #[derive(Clone, Default)]
 pub struct Faults {
-    rules: Arc<Mutex<Vec<Rule>>>,
+    rules: Arc<Mutex<Vec<FaultRule>>>,
 }
 
-struct Rule {
+struct FaultRule {
     operation: Operation,
-    /// Only for paths that contain this.
-    within: String,
+    /// The rule applies only to paths that contain this string.
+    path_part: String,
     when: When,
     fault: Fault,
 }
 
 impl Faults {
-    /// From now on, `operation` on paths that contain `within` meets `fault`. The first rule that fits counts.
-    pub fn add(&self, operation: Operation, within: &str, when: When, fault: Fault) {
-        self.rules().push(Rule { operation, within: within.to_owned(), when, fault });
+    /// Injects `fault` into `operation` on paths that contain `path_part`. The first rule that triggers wins.
+    pub fn add(&self, operation: Operation, path_part: &str, when: When, fault: Fault) {
+        self.rules().push(FaultRule { operation, path_part: path_part.to_owned(), when, fault });
     }
 
-    /// The disk is as good as new.
+    /// Removes all rules.
     pub fn clear(&self) {
         self.rules().clear();
     }
 
-    fn meets(&self, operation: Operation, path: &Path) -> Option<Fault> {
+    fn next_fault(&self, operation: Operation, path: &Path) -> Option<Fault> {
         let path = path.to_string_lossy();
         let mut rules = self.rules();
-        let mut fitting = rules.iter_mut().filter(|rule| rule.operation == operation && path.contains(&rule.within));
-        let fault = fitting.find_map(|rule| rule.when.comes().then_some(rule.fault));
-        assert!(fault != Some(Fault::Panic), "put in on purpose");
+        let mut matching =
+            rules.iter_mut().filter(|rule| rule.operation == operation && path.contains(&rule.path_part));
+        let fault = matching.find_map(|rule| rule.when.triggers().then_some(rule.fault));
+        assert!(fault != Some(Fault::Panic), "injected panic");
         fault
     }
 
-    /// What an operation that moves no bytes meets.
-    #[expect(clippy::disallowed_methods, reason = "a slow disk holds up whoever asks it")]
-    pub(crate) fn pass(&self, operation: Operation, path: &Path) -> io::Result<()> {
-        match self.meets(operation, path) {
+    /// Injects any fault for an operation that transfers no data.
+    #[expect(clippy::disallowed_methods, reason = "simulates a slow disk by blocking the caller")]
+    pub(crate) fn inject(&self, operation: Operation, path: &Path) -> io::Result<()> {
+        match self.next_fault(operation, path) {
             Some(Fault::Fail(errno)) => Err(io::Error::from_raw_os_error(errno)),
             Some(Fault::Short) => Err(io::ErrorKind::StorageFull.into()),
             Some(Fault::Slow(delay)) => {
@@ -121,20 +122,20 @@ impl Faults {
         }
     }
 
-    fn rules(&self) -> MutexGuard<'_, Vec<Rule>> {
+    fn rules(&self) -> MutexGuard<'_, Vec<FaultRule>> {
         self.rules.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl When {
-    /// Whether this time is one; counts it.
-    fn comes(&mut self) -> bool {
+    /// Counts one occurrence and returns whether it triggers the fault.
+    fn triggers(&mut self) -> bool {
         match self {
             When::Always => true,
-            When::Nth(left) => {
-                let now = *left == 1;
-                *left = left.saturating_sub(1);
-                now
+            When::Nth(remaining) => {
+                let is_nth = *remaining == 1;
+                *remaining = remaining.saturating_sub(1);
+                is_nth
             }
             When::OneIn { of, seed } => {
                 *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -144,7 +145,7 @@ impl When {
     }
 }
 
-/// Another disk, with faults.
+/// Wraps another disk and injects faults.
 pub struct FaultyDisk {
     inner: Arc<dyn Disk>,
     faults: Faults,
@@ -157,7 +158,7 @@ struct FaultyFile {
 }
 
 impl FaultyDisk {
-    /// `inner`, failing as `faults` says.
+    /// Wraps `inner` with the rules in `faults`.
     pub fn new(inner: Arc<dyn Disk>, faults: Faults) -> FaultyDisk {
         FaultyDisk { inner, faults }
     }
@@ -169,41 +170,41 @@ impl FaultyDisk {
 
 impl Disk for FaultyDisk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.faults.pass(Operation::CreateDir, path)?;
+        self.faults.inject(Operation::CreateDir, path)?;
         self.inner.create_dir(path)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.faults.pass(Operation::List, dir)?;
+        self.faults.inject(Operation::List, dir)?;
         self.inner.list(dir)
     }
 
     fn create(&self, path: &Path, zeros: u64) -> io::Result<Arc<dyn DiskFile>> {
-        self.faults.pass(Operation::Create, path)?;
+        self.faults.inject(Operation::Create, path)?;
         Ok(self.wrap(path, self.inner.create(path, zeros)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.faults.pass(Operation::Open, path)?;
+        self.faults.inject(Operation::Open, path)?;
         Ok(self.wrap(path, self.inner.open(path)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.faults.pass(Operation::Rename, from)?;
+        self.faults.inject(Operation::Rename, from)?;
         self.inner.rename(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.faults.pass(Operation::Remove, path)?;
+        self.faults.inject(Operation::Remove, path)?;
         self.inner.remove(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.faults.pass(Operation::SyncDir, dir)?;
+        self.faults.inject(Operation::SyncDir, dir)?;
         self.inner.sync_dir(dir)
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Lock> {
+    fn lock(&self, path: &Path) -> io::Result<DirLock> {
         self.inner.lock(path)
     }
 
@@ -224,10 +225,10 @@ impl Disk for FaultyDisk {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "a slow disk holds up whoever asks it")]
+#[expect(clippy::disallowed_methods, reason = "simulates a slow disk by blocking the caller")]
 impl DiskFile for FaultyFile {
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        match self.faults.meets(Operation::Write, &self.path) {
+        match self.faults.next_fault(Operation::Write, &self.path) {
             Some(Fault::Short) => {
                 self.inner.write_at(offset, &data[..data.len() / 2])?;
                 return Err(io::ErrorKind::StorageFull.into());
@@ -241,7 +242,7 @@ impl DiskFile for FaultyFile {
     }
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let fault = self.faults.meets(Operation::Read, &self.path);
+        let fault = self.faults.next_fault(Operation::Read, &self.path);
         match fault {
             Some(Fault::Fail(errno)) => return Err(io::Error::from_raw_os_error(errno)),
             Some(Fault::Short) => return Err(io::ErrorKind::UnexpectedEof.into()),
@@ -256,12 +257,12 @@ impl DiskFile for FaultyFile {
     }
 
     fn length(&self) -> io::Result<u64> {
-        self.faults.pass(Operation::Length, &self.path)?;
+        self.faults.inject(Operation::Length, &self.path)?;
         self.inner.length()
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.faults.pass(Operation::Sync, &self.path)?;
+        self.faults.inject(Operation::Sync, &self.path)?;
         self.inner.sync()
     }
 }
@@ -281,7 +282,7 @@ mod tests {
     use crate::disk::memory::MemoryDisk;
 
     #[test]
-    fn faults_come_when_they_were_told_to() {
+    fn faults_trigger_as_configured() {
         let faults = Faults::default();
         let disk = FaultyDisk::new(Arc::new(MemoryDisk::default()), faults.clone());
         let file = disk.create(Path::new("wal/a"), 8).unwrap();
@@ -304,13 +305,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_draws_the_same_again() {
+    fn same_seed_gives_same_sequence() {
         let draw = |seed| {
             let mut when = When::OneIn { of: 5, seed };
-            (0..100).map(|_| when.comes()).collect::<Vec<bool>>()
+            (0..100).map(|_| when.triggers()).collect::<Vec<bool>>()
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));
-        assert!((5..40).contains(&draw(7).iter().filter(|comes| **comes).count()));
+        assert!((5..40).contains(&draw(7).iter().filter(|triggers| **triggers).count()));
     }
 }

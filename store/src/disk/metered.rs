@@ -1,4 +1,4 @@
-//! A disk whose syncs are timed.
+//! A disk wrapper that records sync latency.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Disk, DiskFile, Lock};
-use crate::instruments::Instruments;
-use crate::world::Workers;
+use super::{DirLock, Disk, DiskFile};
+use crate::metrics::Instruments;
+use crate::runtime::Workers;
 
-/// Another disk, timed.
+/// Wraps another disk and measures its file syncs.
 pub(crate) struct MeteredDisk {
     inner: Arc<dyn Disk>,
     instruments: Instruments,
@@ -38,7 +38,7 @@ impl Disk for MeteredDisk {
         self.inner.list(dir)
     }
 
-    /// Not timed: nobody waits for a file that is made ready in advance.
+    /// Not measured: files are preallocated, so no request waits for them.
     fn create(&self, path: &Path, zeros: u64) -> io::Result<Arc<dyn DiskFile>> {
         self.inner.create(path, zeros)
     }
@@ -60,7 +60,7 @@ impl Disk for MeteredDisk {
         self.inner.sync_dir(dir)
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Lock> {
+    fn lock(&self, path: &Path) -> io::Result<DirLock> {
         self.inner.lock(path)
     }
 

@@ -1,4 +1,4 @@
-//! The disk of the machine.
+//! The real file system.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
@@ -9,11 +9,11 @@ use std::sync::Arc;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::statvfs::statvfs;
 
-use super::{Disk, DiskFile, Lock};
+use super::{DirLock, Disk, DiskFile};
 
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
-/// The file system, with files that only their owner may read.
+/// The machine's file system. Files are readable only by their owner.
 pub struct RealDisk;
 
 impl Disk for RealDisk {
@@ -24,7 +24,7 @@ impl Disk for RealDisk {
             self.create_dir(parent)?;
         }
         DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-        // Of one that is there, too: whoever made it may not have come to this.
+        // Sync even if the directory existed: its creator may have crashed before syncing.
         parent(path).map_or(Ok(()), |parent| self.sync_dir(parent))
     }
 
@@ -60,19 +60,19 @@ impl Disk for RealDisk {
         File::open(dir)?.sync_all()
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Lock> {
+    fn lock(&self, path: &Path) -> io::Result<DirLock> {
         let file = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path)?;
         let locked = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno)?;
         Ok(Box::new(locked))
     }
 
     fn free(&self, dir: &Path) -> io::Result<u64> {
-        let answer = statvfs(dir)?;
-        Ok(answer.blocks_available() * answer.fragment_size())
+        let stats = statvfs(dir)?;
+        Ok(stats.blocks_available() * stats.fragment_size())
     }
 }
 
-/// Where a path is listed.
+/// Returns the parent directory, or `.` for a bare name.
 fn parent(path: &Path) -> Option<&Path> {
     path.parent().map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent })
 }

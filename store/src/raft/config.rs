@@ -1,41 +1,43 @@
-//! How openraft is set up, and why.
+//! The openraft configuration and the reasons for it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-use crate::config::Timing;
+use crate::tuning::Timing;
 
-/// A snapshot of a large state, over a slow network.
-const SNAPSHOT_TRANSFER: Duration = Duration::from_secs(300);
+/// Long enough for a large snapshot over a slow network.
+const SNAPSHOT_TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// openraft's configuration for these times.
+/// Returns the openraft configuration for `timing`.
 pub(crate) fn raft_config(cluster: &str, timing: Timing) -> Result<Arc<Config>, ConfigError> {
     let config = Config {
         cluster_name: cluster.to_owned(),
-        // Heartbeats and elections are asked for by `election/`, by what it measures. What is left of these times is the lease in
-        // which openraft refuses votes: a little shorter than anybody's patience.
+        // `election/` triggers heartbeats and elections, based on its measurements. These timeouts only define the
+        // lease during which openraft rejects votes, which is slightly shorter than any member's election timeout.
         enable_tick: false,
         heartbeat_interval: millis(timing.heartbeat),
         election_timeout_min: millis(timing.election_timeout) * 3 / 5,
         election_timeout_max: millis(timing.election_timeout) * 4 / 5,
-        install_snapshot_timeout: millis(SNAPSHOT_TRANSFER),
+        install_snapshot_timeout: millis(SNAPSHOT_TRANSFER_TIMEOUT),
         max_payload_entries: 4096,
-        // A follower that lags gets entries as long as there are any; a snapshot only when they are purged.
+        // A lagging follower gets entries as long as they exist, and a snapshot only once they are purged.
         replication_lag_threshold: u64::MAX,
-        // `maintenance.rs` says when: it counts bytes too, and keeps the log back to the older of two snapshots.
+        // `maintenance/` triggers snapshots. It also counts bytes, and retains the log back to the older of two
+        // snapshots.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX / 2,
-        // A member that comes back (from a cut, a restart) must not depose a healthy leader.
+        // A member that returns after a partition or restart must not depose a healthy leader.
         enable_pre_vote: Some(true),
-        // A leader that restarts and goes on leading without an election does not know what was committed while it
-        // was away, and answers linearizable reads from an old state.
+        // A restarted leader that resumed without an election would not know what was committed while it was down, and
+        // would serve linearizable reads from a stale state.
         enable_leader_restore: Some(false),
-        // Damage to the very end of a log cannot be told from a batch that was never synced, so a member may come back without entries
-        // that it had confirmed. Its leader sends them again; else it would go on asking for what comes after them, for ever.
+        // Corruption at the very end of a log is indistinguishable from a batch that was never synced, so a member may
+        // restart without entries that it had acknowledged. The leader must resend them; otherwise it would retry the
+        // later entries forever.
         allow_log_reversion: Some(true),
-        // A peer is dialled again soon, or a restarted one would wait for its leader.
+        // Redial quickly, so that a restarted peer does not wait long for its leader.
         backoff: "50ms 100ms ...400ms".to_owned(),
         ..Config::default()
     };

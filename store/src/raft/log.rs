@@ -7,11 +7,11 @@ use std::ops::{Bound, RangeBounds};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 
-use super::codec;
-use super::types::{Entry, LogId, TypeConfig, Vote};
+use crate::protocol::codec;
+use crate::protocol::types::{Entry, LogId, TypeConfig, Vote};
 use crate::wal::{LogEntry, Wal};
 
-/// What one read may return; replication and apply ask again for the rest.
+/// Maximum bytes per read. Replication and apply read again for the rest.
 const READ_BYTES: usize = 1 << 20;
 
 /// openraft's handle to the log.

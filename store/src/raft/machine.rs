@@ -1,8 +1,8 @@
-//! The state machine as openraft drives it: applies committed entries, publishes the state, tells the observer.
+//! The openraft state machine: applies committed entries, publishes the state and notifies the observer.
 //!
-//! Entries come in as a stream. Whatever of it is ready is applied as one batch: the state is published once, the
-//! observer hears of each transaction, and only then do the proposers get their answers. So a proposer finds its own
-//! write in [`AppliedState::image`] and in everything the observer keeps.
+//! Entries arrive as a stream, and all that are ready are applied as one batch. The state is published once, the
+//! observer is notified of each transaction, and only then do the proposers get their responses. A proposer therefore
+//! finds its own write in [`AppliedState::image`] and in all of the observer's caches.
 
 use std::io;
 use std::sync::Arc;
@@ -15,26 +15,26 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use xebec_kv::{Body, Command, Op, Outcome, RangeRead, Txn, wire};
 
-use super::codec::invalid;
-use super::types::{Entry, LogId, Proposal, Reply, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
-use super::{AppliedChanges, AppliedState, Image};
 use crate::disk::disk_is_full;
-use crate::instruments::Instruments;
-use crate::snapshot::{SnapshotDir, SnapshotFile};
+use crate::metrics::Instruments;
+use crate::protocol::codec::invalid;
+use crate::protocol::types::{Entry, LogId, Proposal, Reply, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::snapshot::{Snapshot, SnapshotDir, SnapshotFile};
+use crate::state::{AppliedChanges, AppliedState, StateImage};
 use crate::wal::Wal;
 
-/// Entries applied and published together, at most.
-const BATCH: usize = 512;
-/// Between two attempts to write a snapshot for which there is no space.
+/// Maximum number of entries applied and published together.
+const MAX_BATCH_ENTRIES: usize = 512;
+/// The retry interval for a snapshot while the disk is full.
 const SPACE_RETRY: Duration = Duration::from_secs(2);
 
-/// What openraft applies to.
-pub(crate) struct Machine {
+pub(crate) struct StateMachineAdapter {
     applier: Arc<Applier>,
     snapshots: Arc<SnapshotDir>,
     wal: Wal,
-    /// Where users' requests are served: what applying them takes, and the observer, does not hold up openraft's threads.
-    users: Handle,
+    /// The API runtime. Applying entries and notifying the observer run there, so that they do not block openraft's
+    /// threads.
+    api_runtime: Handle,
 }
 
 struct Applier {
@@ -42,41 +42,46 @@ struct Applier {
     instruments: Instruments,
 }
 
-impl Machine {
-    /// Applies on the runtime that this is called on.
+impl StateMachineAdapter {
+    /// Entries are applied on the runtime that calls this constructor.
     pub(crate) fn new(
         applied_state: Arc<AppliedState>,
         snapshots: Arc<SnapshotDir>,
         wal: Wal,
         instruments: Instruments,
-    ) -> Machine {
-        Machine { applier: Arc::new(Applier { applied_state, instruments }), snapshots, wal, users: Handle::current() }
+    ) -> StateMachineAdapter {
+        StateMachineAdapter {
+            applier: Arc::new(Applier { applied_state, instruments }),
+            snapshots,
+            wal,
+            api_runtime: Handle::current(),
+        }
     }
 }
 
 impl Applier {
     fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let (start, count) = (Instant::now(), batch.len());
-        let mut image = Image::clone(&self.applied_state.image());
+        let mut image = StateImage::clone(&self.applied_state.image());
         let mut changes = AppliedChanges { batches: Vec::with_capacity(count), ..AppliedChanges::default() };
-        let mut answers = Vec::with_capacity(count);
+        let mut replies = Vec::with_capacity(count);
         for (entry, responder) in batch {
             let outcome = apply_entry(&mut image, entry, &mut changes, &self.instruments)?;
-            answers.extend(responder.map(|responder| (responder, outcome)));
+            replies.extend(responder.map(|responder| (responder, outcome)));
         }
         let revision = image.state.revision();
         self.applied_state.publish(image, changes);
         self.instruments.applied_batch(start, || format!("{count} entries, up to revision {revision}"));
-        answers.into_iter().for_each(|(responder, outcome): (ApplyResponder<TypeConfig>, Outcome)| {
+        replies.into_iter().for_each(|(responder, outcome): (ApplyResponder<TypeConfig>, Outcome)| {
             responder.send(Reply(outcome));
         });
         Ok(())
     }
 }
 
-/// Applies entries to a state that nobody serves yet.
+/// Applies entries to a state that is not being served yet.
 pub(crate) fn replay(
-    image: &mut Image,
+    image: &mut StateImage,
     entries: impl IntoIterator<Item = Entry>,
     instruments: &Instruments,
 ) -> io::Result<()> {
@@ -86,7 +91,7 @@ pub(crate) fn replay(
 }
 
 fn apply_entry(
-    image: &mut Image,
+    image: &mut StateImage,
     entry: Entry,
     changes: &mut AppliedChanges,
     instruments: &Instruments,
@@ -103,13 +108,13 @@ fn apply_entry(
 }
 
 fn apply_proposal(
-    image: &mut Image,
+    image: &mut StateImage,
     proposal: &Proposal,
     changes: &mut AppliedChanges,
     instruments: &Instruments,
 ) -> io::Result<Outcome> {
     let start = Instant::now();
-    let (request_id, body) = wire::decode_body(&proposal.command()).map_err(unknown)?;
+    let (request_id, body) = wire::decode_body(&proposal.command()).map_err(unknown_command_error)?;
     let command = Command { request_id, time_ms: proposal.time_ms(), body };
     let state = Arc::make_mut(&mut image.state);
     let versions = state.versions();
@@ -126,14 +131,14 @@ fn apply_proposal(
     Ok(applied.outcome)
 }
 
-/// Leaders take no command that they do not know, so this one is a later version's, and members of that version have applied it. Who went
-/// on without it would have another state than they.
-fn unknown(error: wire::WireError) -> io::Error {
-    tracing::error!(%error, "the log has a command of a later version: this master goes on when it is upgraded");
-    invalid("the log has a command that this version does not know: upgrade this master")
+/// Leaders reject commands that they do not understand, so this one is from a newer version, whose members have applied
+/// it. Skipping it would make this member's state diverge.
+fn unknown_command_error(error: wire::WireError) -> io::Error {
+    tracing::error!(%error, "the log contains a command from a newer version; this master cannot continue until it is upgraded");
+    invalid("the log contains a command that this version does not support: upgrade this master")
 }
 
-/// A command in the words of the log of slow operations: its kind, and its first key.
+/// Describes a command for the slow operation log: its kind and its first key.
 fn describe(body: &Body) -> String {
     match body {
         Body::Txn(txn) => {
@@ -155,9 +160,9 @@ fn first_key(txn: &Txn) -> Option<&[u8]> {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotFile;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         let image = self.applier.applied_state.image();
@@ -168,17 +173,17 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut batches = entries.ready_chunks(BATCH);
+        let mut batches = entries.ready_chunks(MAX_BATCH_ENTRIES);
         while let Some(batch) = batches.next().await {
             let (applier, batch) = (self.applier.clone(), batch.into_iter().collect::<Result<_, _>>()?);
-            let applied = self.users.spawn(async move { applier.apply_batch(batch) }).await;
+            let applied = self.api_runtime.spawn(async move { applier.apply_batch(batch) }).await;
             applied.map_err(io::Error::other)??;
         }
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder {
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        SnapshotBuilder {
             image: self.applier.applied_state.image(),
             snapshots: self.snapshots.clone(),
             wal: self.wal.clone(),
@@ -198,25 +203,25 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Writes a snapshot of the state as it was when the builder was made; applying goes on meanwhile.
-pub(crate) struct Builder {
-    image: Arc<Image>,
+/// Writes a snapshot of the state at the time the builder was created, while applying continues.
+pub(crate) struct SnapshotBuilder {
+    image: Arc<StateImage>,
     snapshots: Arc<SnapshotDir>,
     wal: Wal,
     instruments: Instruments,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
-    /// Waits for space as long as there is none: an error would end the consensus engine.
+    /// Retries while the disk is full, because an error would shut down openraft.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        self.wal.settle().await?;
+        self.wal.wait_until_durable().await?;
         loop {
             let start = Instant::now();
-            match self.snapshots.save_aside(self.image.clone()).await {
+            match self.snapshots.save_in_background(self.image.clone()).await {
                 Err(error) if disk_is_full(&error) => {
-                    tracing::warn!(%error, "no space for a snapshot: it waits");
+                    tracing::warn!(%error, "no disk space for snapshot; retrying");
                     tokio::time::sleep(SPACE_RETRY).await;
                 }
                 saved => {
@@ -231,17 +236,17 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Tuning;
-    use crate::raft::codec::decode_entry;
+    use crate::protocol::codec::decode_entry;
+    use crate::tuning::Tuning;
     use crate::wal::{EntryId, LogEntry};
 
     #[test]
-    fn a_command_that_is_not_known_is_not_passed_over() {
-        // Field 10, where this version has no command.
+    fn unknown_command_is_an_error_and_is_not_skipped() {
+        // Field 10, which this version does not define.
         let proposal = Proposal::new(1, &[0x52, 0]);
         let id = EntryId { term: 1, node: 1, index: 1 };
         let entry = decode_entry(LogEntry { id, body: proposal.body().clone() }).unwrap();
-        let stopped = replay(&mut Image::default(), [entry], &Instruments::new(&Tuning::default())).unwrap_err();
-        assert!(stopped.to_string().contains("upgrade this master"), "{stopped}");
+        let error = replay(&mut StateImage::default(), [entry], &Instruments::new(&Tuning::default())).unwrap_err();
+        assert!(error.to_string().contains("upgrade this master"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! openraft's view of itself, to read and to wait for.
+//! Reads and waits for openraft's metrics.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use openraft::Instant;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::type_config::alias;
 
-use super::types::TypeConfig;
+use crate::protocol::types::TypeConfig;
 
-/// Everything; changes with each entry.
+/// All metrics. They change with every entry.
 pub(crate) type Metrics = openraft::RaftMetrics<TypeConfig>;
-/// Who leads, and who the members are; changes seldom, so that many can wait for it.
-pub(crate) type Roles = openraft::metrics::RaftServerMetrics<TypeConfig>;
+/// The leader and the membership. They change rarely, so many tasks can wait on them cheaply.
+pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
 
-/// The metrics as they change.
+/// A watch on openraft's metrics.
 #[derive(Clone)]
 pub(crate) struct MetricsWatch<M = Metrics>(alias::WatchReceiverOf<TypeConfig, M>)
 where
@@ -24,20 +24,20 @@ impl<M: Clone + Send + Sync + 'static> MetricsWatch<M> {
         MetricsWatch(receiver)
     }
 
-    /// Looks at the newest. Keep it short: openraft waits meanwhile.
-    pub(crate) fn look<T>(&self, look: impl FnOnce(&M) -> T) -> T {
-        look(&self.0.borrow_watched())
+    /// Calls `read` with the latest metrics. It must be fast, because it blocks openraft.
+    pub(crate) fn with_latest<T>(&self, read: impl FnOnce(&M) -> T) -> T {
+        read(&self.0.borrow_watched())
     }
 
-    /// The next change; false: openraft has ended.
+    /// Waits for the next change. Returns false if openraft has shut down.
     pub(crate) async fn changed(&mut self) -> bool {
         self.0.changed().await.is_ok()
     }
 
-    /// Waits until `holds`; false: openraft has ended.
-    pub(crate) async fn wait_for(&mut self, holds: impl Fn(&M) -> bool) -> bool {
+    /// Waits until `predicate` is true. Returns false if openraft has shut down.
+    pub(crate) async fn wait_for(&mut self, predicate: impl Fn(&M) -> bool) -> bool {
         loop {
-            if holds(&self.0.borrow_and_update()) {
+            if predicate(&self.0.borrow_and_update()) {
                 return true;
             }
             if !self.changed().await {
@@ -47,13 +47,20 @@ impl<M: Clone + Send + Sync + 'static> MetricsWatch<M> {
     }
 }
 
-/// How long ago a majority answered this leader; `None`: never, or it does not lead.
+/// Returns the time since a quorum last acknowledged this leader, or `None` if it never did or this member is not the
+/// leader.
 pub(crate) fn quorum_age(metrics: &Metrics) -> Option<Duration> {
     metrics.last_quorum_acked.map(|acked| acked.into_inner().elapsed())
 }
 
-/// How long ago a member answered this leader.
+/// Returns the time since member `id` last responded to this leader.
 pub(crate) fn member_age(metrics: &Metrics, id: u64) -> Option<Duration> {
-    let heard = metrics.heartbeat.as_ref()?.get(&id).copied().flatten()?;
-    Some(heard.into_inner().elapsed())
+    let last_response = metrics.heartbeat.as_ref()?.get(&id).copied().flatten()?;
+    Some(last_response.into_inner().elapsed())
+}
+
+/// On the leader, returns the highest index at which a member's log is known to match.
+pub(crate) fn matched_index(metrics: &Metrics, id: u64) -> Option<u64> {
+    let matched = metrics.replication.as_ref()?.get(&id).copied().flatten();
+    matched.map(|id| id.index)
 }

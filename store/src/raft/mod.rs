@@ -1,22 +1,23 @@
-//! The one place that knows openraft: its types, and our log, state machine and network in the shapes it wants.
+//! Runs openraft: adapters for its log and state machine, elections, and the tracking of leadership.
+//!
+//! The layers above use it through [`RaftNode`]. Its messages travel through `transport/`.
 
-mod applied_state;
-pub(crate) mod codec;
 mod config;
+pub(crate) mod election;
+pub(crate) mod leadership;
 mod log;
 mod machine;
 pub(crate) mod metrics;
-mod network;
-mod pipeline;
-#[cfg(test)]
-mod released;
-mod runtime;
+mod node;
 #[cfg(test)]
 mod suite;
-pub(crate) mod types;
+pub(crate) mod watchdog;
 
-pub(crate) use applied_state::{AppliedChanges, AppliedState, Image};
 pub(crate) use config::raft_config;
 pub(crate) use log::RaftLog;
-pub(crate) use machine::{Machine, replay};
-pub(crate) use network::LinkFactory;
+pub(crate) use machine::{StateMachineAdapter, replay};
+pub(crate) use node::{ELECTION_TIMEOUTS, RaftNode};
+
+use crate::protocol::types::TypeConfig;
+
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachineAdapter>;

@@ -1,16 +1,17 @@
-//! The format of a snapshot file: frames, each with its length and checksum.
+//! The snapshot file format: a sequence of frames, each with a length and a checksum.
 //!
 //! ```text
 //! "XBSNAP01"
 //! frame: JSON { format, cluster_id, applied, membership }
 //! frame: the state's header (`xebec_kv::wire`), with the number of versions and the state hash
-//! frame*: versions, each with its length before it; as many as fit into 256 KiB
+//! frame*: length-prefixed versions, as many as fit into 256 KiB
 //! frame of length 0: the end
 //!
 //! frame = length u32 | crc32c u32 | bytes
 //! ```
 //!
-//! The state hash in the header is compared with that of the state as rebuilt, so a file that reads well is right.
+//! The state hash in the header is compared with the hash of the rebuilt state, so a file that loads without error is
+//! correct.
 
 use std::io;
 
@@ -18,18 +19,18 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xebec_kv::{Header, RestoreError, State, VersionRecord, wire};
 
-use crate::damage::too_new;
 use crate::disk::DiskFile;
-use crate::raft::Image;
-use crate::raft::codec::{decode_json, encode_json, invalid};
-use crate::raft::types::{LogId, StoredMembership};
+use crate::disk::corruption::too_new;
+use crate::protocol::codec::{decode_json, encode_json, invalid};
+use crate::protocol::types::{LogId, StoredMembership};
+use crate::state::StateImage;
 
 const MAGIC: &[u8; 8] = b"XBSNAP01";
 const FORMAT: u32 = 1;
 const FRAME_BYTES: usize = 256 << 10;
 
-/// The one part of the first frame that every format has. Being under a checksum, it tells a later program's file from a
-/// damaged one.
+/// The part of the first frame that all format versions share. It is covered by the checksum, so a file from a newer
+/// version can be distinguished from a corrupt one.
 #[derive(Deserialize)]
 struct Format {
     #[serde(default)]
@@ -46,7 +47,11 @@ struct FileMeta {
 }
 
 /// Writes an image through `sink`.
-pub(crate) fn write(image: &Image, cluster_id: &str, sink: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+pub(crate) fn write(
+    image: &StateImage,
+    cluster_id: &str,
+    sink: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<()> {
     let meta = FileMeta {
         format: FORMAT,
         cluster_id: cluster_id.to_owned(),
@@ -73,34 +78,34 @@ pub(crate) fn write(image: &Image, cluster_id: &str, sink: &mut dyn FnMut(&[u8])
 }
 
 fn write_frame(sink: &mut dyn FnMut(&[u8]) -> io::Result<()>, bytes: &[u8]) -> io::Result<()> {
-    let mut head = [0; 8];
-    head[..4].copy_from_slice(&(bytes.len() as u32).to_le_bytes());
-    head[4..].copy_from_slice(&crc32c::crc32c(bytes).to_le_bytes());
-    sink(&head)?;
+    let mut header = [0; 8];
+    header[..4].copy_from_slice(&(bytes.len() as u32).to_le_bytes());
+    header[4..].copy_from_slice(&crc32c::crc32c(bytes).to_le_bytes());
+    sink(&header)?;
     sink(bytes)
 }
 
-/// Reads and checks an image of our cluster.
-pub(crate) fn read(file: &dyn DiskFile, cluster_id: &str) -> io::Result<Image> {
+/// Reads and validates an image, which must belong to the cluster `cluster_id`.
+pub(crate) fn read(file: &dyn DiskFile, cluster_id: &str) -> io::Result<StateImage> {
     let (found, image) = read_any(file)?;
     if found != cluster_id {
-        return Err(invalid(format!("the snapshot is of cluster {found}")));
+        return Err(invalid(format!("the snapshot belongs to cluster {found}")));
     }
     Ok(image)
 }
 
-/// Reads and checks an image of any cluster, and says which.
-pub(crate) fn read_any(file: &dyn DiskFile) -> io::Result<(String, Image)> {
+/// Reads and validates an image of any cluster, and returns it with its cluster ID.
+pub(crate) fn read_any(file: &dyn DiskFile) -> io::Result<(String, StateImage)> {
     let mut frames = Frames::open(file)?;
     let meta = decode_meta(&frames.required()?)?;
     let header = wire::decode_header(&frames.required()?).map_err(invalid)?;
     let state = restore(&header, frames)?;
-    let image = Image { state: state.into(), applied: meta.applied, membership: meta.membership };
+    let image = StateImage { state: state.into(), applied: meta.applied, membership: meta.membership };
     Ok((meta.cluster_id, image))
 }
 
-/// Reads a file through: each frame is as it was written, and none is missing at the end. The state is not rebuilt, which would take
-/// as much memory as it has.
+/// Verifies the checksum of every frame and that the file is not truncated. Does not rebuild the state, which would
+/// need memory for all of it.
 pub fn verify(file: &dyn DiskFile) -> io::Result<()> {
     let mut frames = Frames::open(file)?;
     while frames.next()?.is_some() {}
@@ -121,37 +126,38 @@ fn restore(header: &Header, mut frames: Frames<'_>) -> io::Result<State> {
         if frame.is_empty() {
             frame = match frames.next().transpose()? {
                 Ok(next) => next,
-                Err(error) => return Some(Err(Failure::Io(error))),
+                Err(error) => return Some(Err(LoadError::Io(error))),
             };
         }
         Some(next_record(&mut frame))
     });
-    State::restore(header, records).map_err(|failure: Failure| match failure {
-        Failure::Io(error) => error,
-        Failure::Restore(error) => invalid(error),
+    State::restore(header, records).map_err(|failure: LoadError| match failure {
+        LoadError::Io(error) => error,
+        LoadError::Restore(error) => invalid(error),
     })
 }
 
-/// Takes a record off the front of a frame.
-fn next_record(frame: &mut Bytes) -> Result<VersionRecord, Failure> {
-    let cut_off = || Failure::Io(invalid("a record is cut off"));
-    let length = frame.get(..4).and_then(|head| head.try_into().ok()).map(u32::from_le_bytes).ok_or_else(cut_off)?;
+/// Removes and decodes the first record of a frame.
+fn next_record(frame: &mut Bytes) -> Result<VersionRecord, LoadError> {
+    let truncated = || LoadError::Io(invalid("truncated record"));
+    let length =
+        frame.get(..4).and_then(|prefix| prefix.try_into().ok()).map(u32::from_le_bytes).ok_or_else(truncated)?;
     let end = 4 + length as usize;
     if end > frame.len() {
-        return Err(cut_off());
+        return Err(truncated());
     }
     let record = frame.split_to(end).slice(4..);
-    wire::decode_record(&record).map_err(|error| Failure::Io(invalid(error)))
+    wire::decode_record(&record).map_err(|error| LoadError::Io(invalid(error)))
 }
 
-enum Failure {
+enum LoadError {
     Io(io::Error),
     Restore(RestoreError),
 }
 
-impl From<RestoreError> for Failure {
-    fn from(error: RestoreError) -> Failure {
-        Failure::Restore(error)
+impl From<RestoreError> for LoadError {
+    fn from(error: RestoreError) -> LoadError {
+        LoadError::Restore(error)
     }
 }
 
@@ -168,27 +174,27 @@ impl<'a> Frames<'a> {
         let mut magic = [0; MAGIC.len()];
         file.read_at(0, &mut magic)?;
         if &magic != MAGIC {
-            return Err(invalid("not a snapshot, or of an unknown version"));
+            return Err(invalid("not a snapshot file, or an unknown version"));
         }
         Ok(Frames { file, position: MAGIC.len() as u64, length: file.length()?, ended: false })
     }
 
-    /// The next frame; `None` after the last one.
+    /// Returns the next frame, or `None` after the last one.
     fn next(&mut self) -> io::Result<Option<Bytes>> {
         if self.ended {
             return Ok(None);
         }
-        let mut head = [0; 8];
-        self.file.read_at(self.position, &mut head)?;
-        let [a, b, c, d, e, f, g, h] = head;
+        let mut header = [0; 8];
+        self.file.read_at(self.position, &mut header)?;
+        let [a, b, c, d, e, f, g, h] = header;
         let length = u32::from_le_bytes([a, b, c, d]) as usize;
         if self.position + 8 + length as u64 > self.length {
-            return Err(invalid("a frame is cut off"));
+            return Err(invalid("truncated frame"));
         }
         let mut bytes = vec![0; length];
         self.file.read_at(self.position + 8, &mut bytes)?;
         if crc32c::crc32c(&bytes) != u32::from_le_bytes([e, f, g, h]) {
-            return Err(invalid(format!("a bad checksum at offset {}", self.position)));
+            return Err(invalid(format!("checksum mismatch at offset {}", self.position)));
         }
         self.position += 8 + length as u64;
         self.ended = length == 0;
@@ -196,6 +202,6 @@ impl<'a> Frames<'a> {
     }
 
     fn required(&mut self) -> io::Result<Bytes> {
-        self.next()?.ok_or_else(|| invalid("the snapshot ends too early"))
+        self.next()?.ok_or_else(|| invalid("unexpected end of snapshot"))
     }
 }

@@ -1,66 +1,68 @@
-//! Snapshot files: whole states, written aside and put in place by a rename.
+//! Snapshot files: complete states, written to a temporary file and renamed into place.
 //!
-//! Two are kept, and the log back to the older one, so that one damaged file costs nothing. Both may be of the same entry, when
-//! nothing is written any more and the older one was far larger. A snapshot that comes from the leader replaces both, because
-//! the log before it is void.
+//! Two snapshots are retained, along with the log back to the older one, so that one corrupt file loses nothing. Both
+//! may be at the same index, if writes have stopped and the older snapshot was much larger. A snapshot from the leader
+//! replaces both, because it invalidates the earlier log.
 
 pub(crate) mod file;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
+use std::{fmt, io};
 
-use crate::damage::is_damage;
+use crate::disk::corruption::is_damage;
 use crate::disk::{Disk, DiskFile, die, io_error};
 use crate::error::StoreError;
-use crate::raft::Image;
-use crate::raft::codec::invalid;
-use crate::raft::types::{Snapshot, SnapshotMeta};
+use crate::protocol::codec::invalid;
+use crate::protocol::types::{SnapshotMeta, TypeConfig};
+use crate::state::StateImage;
+
+/// A snapshot as openraft passes it around.
+pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
 const SUFFIX: &str = ".snap";
-/// Of the second one of an entry.
-const TWIN: &str = "-2.snap";
-const PARTIAL: &str = ".part";
-const KEPT: usize = 2;
-/// At the end, work that is under way is waited for so long; a disk may hold it up for ever.
-const ENDING: Duration = Duration::from_secs(10);
+/// Suffix of a second snapshot at the same index.
+const SECOND_SUFFIX: &str = "-2.snap";
+const PARTIAL_SUFFIX: &str = ".part";
+const RETAINED_SNAPSHOTS: usize = 2;
+/// How long shutdown waits for in-flight work, which a stalled disk could block forever.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A complete snapshot on disk.
 #[derive(Clone)]
 pub(crate) struct SnapshotFile {
     path: PathBuf,
-    /// What it says, as long as it waits to be installed.
-    checked: Option<Image>,
+    /// The validated state, held until the snapshot is installed.
+    checked: Option<StateImage>,
 }
 
-/// A good one.
+/// A valid snapshot.
 struct StoredSnapshot {
     meta: SnapshotMeta,
     file: SnapshotFile,
-    /// Bytes of keys and values in it.
-    held: u64,
+    /// Total size of its keys and values, in bytes.
+    state_bytes: u64,
 }
 
-/// The directory of snapshots.
+/// The snapshot directory.
 pub(crate) struct SnapshotDir {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     cluster_id: String,
     /// Oldest first.
-    kept: Mutex<Vec<StoredSnapshot>>,
+    retained: Mutex<Vec<StoredSnapshot>>,
     incoming: AtomicU64,
-    /// Shared by all work that is under way.
-    working: RwLock<()>,
-    /// No more is to be begun.
-    has_ended: AtomicBool,
+    /// All in-flight work holds a read lock.
+    in_flight: RwLock<()>,
+    /// Set at shutdown; no new work may start.
+    is_closed: AtomicBool,
 }
 
-/// A snapshot that comes in from a peer, chunk by chunk.
+/// A snapshot that is being received from a peer in chunks.
 pub(crate) struct Incoming {
     path: PathBuf,
     file: Arc<dyn DiskFile>,
@@ -68,27 +70,27 @@ pub(crate) struct Incoming {
 }
 
 impl SnapshotDir {
-    /// Looks through the directory: removes what is unfinished or damaged, and gives the newest good state.
+    /// Scans the directory, removes incomplete and corrupt files, and returns the newest valid state.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
         cluster_id: &str,
-    ) -> Result<(SnapshotDir, Option<Image>), StoreError> {
+    ) -> Result<(SnapshotDir, Option<StateImage>), StoreError> {
         disk.create_dir(dir).map_err(io_error("create", dir))?;
         let snapshots = SnapshotDir {
             disk,
             dir: dir.to_owned(),
             cluster_id: cluster_id.to_owned(),
-            kept: Mutex::new(Vec::new()),
+            retained: Mutex::new(Vec::new()),
             incoming: AtomicU64::new(0),
-            working: RwLock::default(),
-            has_ended: AtomicBool::new(false),
+            in_flight: RwLock::default(),
+            is_closed: AtomicBool::new(false),
         };
-        let newest = snapshots.examine()?;
+        let newest = snapshots.scan()?;
         Ok((snapshots, newest))
     }
 
-    fn examine(&self) -> Result<Option<Image>, StoreError> {
+    fn scan(&self) -> Result<Option<StateImage>, StoreError> {
         let mut names = self.disk.list(&self.dir).map_err(io_error("list", &self.dir))?;
         names.sort_unstable();
         let mut newest = None;
@@ -99,25 +101,26 @@ impl SnapshotDir {
                 self.disk.remove(&path).map_err(io_error("remove", &path))?;
                 continue;
             };
-            self.keep(&image, SnapshotFile::at(path.clone()), KEPT).map_err(io_error("prune", &path))?;
+            self.retain(&image, SnapshotFile::at(path.clone()), RETAINED_SNAPSHOTS)
+                .map_err(io_error("prune", &path))?;
             newest = Some(image);
         }
         Ok(newest)
     }
 
-    /// The state in a file; none with a warning if it is damaged.
-    fn load(&self, path: &Path) -> Result<Option<Image>, StoreError> {
+    /// Loads the state from a file. If the file is corrupt, logs a warning and returns `None`.
+    fn load(&self, path: &Path) -> Result<Option<StateImage>, StoreError> {
         match self.disk.open(path).and_then(|file| file::read(&*file, &self.cluster_id)) {
             Ok(image) => Ok(Some(image)),
             Err(error) if is_damage(&error) => {
-                tracing::warn!(%error, path = %path.display(), "dropping a damaged snapshot");
+                tracing::warn!(%error, path = %path.display(), "discarding a corrupt snapshot");
                 Ok(None)
             }
             Err(error) => Err(io_error("read", path)(error)),
         }
     }
 
-    /// Does work that waits for the directory's disk.
+    /// Runs blocking work on the disk's worker threads.
     pub(crate) async fn work<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&SnapshotDir) -> io::Result<T> + Send + 'static,
@@ -126,68 +129,70 @@ impl SnapshotDir {
         workers.run(move || dir.perform(work)).await?
     }
 
-    /// Writes one of these, and leaves the processors to the others meanwhile.
-    pub(crate) async fn save_aside(self: &Arc<Self>, image: Arc<Image>) -> io::Result<Snapshot> {
+    /// Saves a snapshot in the background, leaving the CPUs to other work.
+    pub(crate) async fn save_in_background(self: &Arc<Self>, image: Arc<StateImage>) -> io::Result<Snapshot> {
         let (dir, workers) = (self.clone(), self.disk.workers());
-        workers.run_aside("xebec-snapshot", move || dir.perform(|dir| dir.save(&image))).await?
+        workers.run_low_priority("xebec-snapshot", move || dir.perform(|dir| dir.save(&image))).await?
     }
 
     fn perform<T>(&self, work: impl FnOnce(&SnapshotDir) -> io::Result<T>) -> io::Result<T> {
-        let _working = self.working.read().unwrap_or_else(PoisonError::into_inner);
-        self.go_on()?;
+        let _in_flight = self.in_flight.read().unwrap_or_else(PoisonError::into_inner);
+        self.check_open()?;
         work(self)
     }
 
-    fn go_on(&self) -> io::Result<()> {
-        if self.has_ended.load(Ordering::Relaxed) { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
+    fn check_open(&self) -> io::Result<()> {
+        if self.is_closed.load(Ordering::Relaxed) { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
     }
 
-    /// Has no more work begun, and waits for what is under way: it would remove files of whoever opens the directory next.
-    pub(crate) async fn end(self: &Arc<Self>) {
-        self.has_ended.store(true, Ordering::Relaxed);
+    /// Rejects new work and waits for in-flight work, which could otherwise remove files of the next user of the
+    /// directory.
+    pub(crate) async fn close(self: &Arc<Self>) {
+        self.is_closed.store(true, Ordering::Relaxed);
         let (dir, workers) = (self.clone(), self.disk.workers());
-        let idle = workers.run(move || drop(dir.working.write()));
-        if tokio::time::timeout(ENDING, idle).await.is_err() {
-            tracing::warn!("a snapshot is still under way: it waits for the disk");
+        let idle = workers.run(move || drop(dir.in_flight.write()));
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, idle).await.is_err() {
+            tracing::warn!("timed out waiting for a snapshot that is blocked on the disk");
         }
     }
 
-    /// The newest snapshot.
+    /// Returns the newest snapshot.
     pub(crate) fn newest(&self) -> Option<Snapshot> {
-        let kept = self.kept();
-        let StoredSnapshot { meta, file, .. } = kept.last()?;
+        let retained = self.retained();
+        let StoredSnapshot { meta, file, .. } = retained.last()?;
         Some(Snapshot { meta: meta.clone(), snapshot: file.clone() })
     }
 
-    /// Up to which entry the log may go: the last one that all kept snapshots include, once there are enough of them.
+    /// Returns the index up to which the log may be purged: the last entry that all retained snapshots include. Returns
+    /// `None` until there are enough snapshots.
     pub(crate) fn purgeable_index(&self) -> Option<u64> {
-        let kept = self.kept();
-        let oldest = kept.first().filter(|_| kept.len() >= KEPT)?;
+        let retained = self.retained();
+        let oldest = retained.first().filter(|_| retained.len() >= RETAINED_SNAPSHOTS)?;
         oldest.meta.last_log_id.map(|id| id.index)
     }
 
-    /// Bytes of keys and values in the largest snapshot.
-    pub(crate) fn largest(&self) -> u64 {
-        self.kept().iter().map(|kept| kept.held).max().unwrap_or_default()
+    /// Returns the size in bytes of the keys and values in the largest snapshot.
+    pub(crate) fn largest_state_bytes(&self) -> u64 {
+        self.retained().iter().map(|snapshot| snapshot.state_bytes).max().unwrap_or_default()
     }
 
-    /// Writes a snapshot and drops those that are too many.
-    pub(crate) fn save(&self, image: &Image) -> io::Result<Snapshot> {
+    /// Writes a snapshot and removes the surplus older ones.
+    pub(crate) fn save(&self, image: &StateImage) -> io::Result<Snapshot> {
         let mut incoming = self.receive()?;
-        let mut write = |bytes: &[u8]| self.go_on().and_then(|()| incoming.write(bytes));
+        let mut write = |bytes: &[u8]| self.check_open().and_then(|()| incoming.write(bytes));
         let written = file::write(image, &self.cluster_id, &mut write);
         if let Err(error) = written {
             self.abandon(&incoming);
             return Err(error);
         }
-        let file = self.place(incoming, image)?;
+        let file = self.rename_into_place(incoming, image)?;
         let snapshot = Snapshot { meta: image.meta(), snapshot: file.clone() };
-        self.keep(image, file, KEPT)?;
+        self.retain(image, file, RETAINED_SNAPSHOTS)?;
         Ok(snapshot)
     }
 
-    /// Puts a snapshot that came from the leader in place of all others, and gives its state.
-    pub(crate) fn install(&self, meta: &SnapshotMeta, snapshot: &SnapshotFile) -> io::Result<Image> {
+    /// Replaces all snapshots with one received from the leader, and returns its state.
+    pub(crate) fn install(&self, meta: &SnapshotMeta, snapshot: &SnapshotFile) -> io::Result<StateImage> {
         let image = match &snapshot.checked {
             Some(image) => image.clone(),
             None => self.check(&snapshot.path, meta)?,
@@ -197,40 +202,40 @@ impl SnapshotDir {
             self.disk.rename(&snapshot.path, &path)?;
             self.sync_dir();
         }
-        self.keep(&image, SnapshotFile::at(path), 1)?;
+        self.retain(&image, SnapshotFile::at(path), 1)?;
         Ok(image)
     }
 
-    /// Begins a file to be filled.
+    /// Creates a temporary snapshot file.
     pub(crate) fn receive(&self) -> io::Result<Incoming> {
         let number = self.incoming.fetch_add(1, Ordering::Relaxed);
-        let path = self.dir.join(format!("{number:016x}{PARTIAL}"));
+        let path = self.dir.join(format!("{number:016x}{PARTIAL_SUFFIX}"));
         let file = self.disk.create(&path, 0)?;
         Ok(Incoming { path, file, position: 0 })
     }
 
-    /// Ends a file that a peer filled. One that is cut off, damaged or not what `meta` says is refused here, where it costs the
-    /// peer an answer; in the state machine it would stop this member.
+    /// Completes a file received from a peer. A file that is truncated, corrupt or does not match `meta` is rejected
+    /// here, where the peer just gets an error; in the state machine it would stop this member.
     pub(crate) fn accept(&self, incoming: Incoming, meta: &SnapshotMeta) -> io::Result<SnapshotFile> {
         let received = self.received(incoming);
         let checked = self.check(&received.path, meta).inspect_err(|_| self.discard(&received))?;
         Ok(SnapshotFile { checked: Some(checked), ..received })
     }
 
-    /// The state in a file, rebuilt and compared with its hash.
-    fn check(&self, path: &Path, meta: &SnapshotMeta) -> io::Result<Image> {
+    /// Rebuilds the state from a file and verifies its hash.
+    fn check(&self, path: &Path, meta: &SnapshotMeta) -> io::Result<StateImage> {
         let image = file::read(&*self.disk.open(path)?, &self.cluster_id)?;
         if image.applied != meta.last_log_id {
-            return Err(invalid("the snapshot is not the one that was announced"));
+            return Err(invalid("the snapshot does not match its announced metadata"));
         }
         Ok(image)
     }
 
-    /// Removes a file that a peer filled, unless it was put in place.
+    /// Removes a file received from a peer, unless it was installed.
     pub(crate) fn discard(&self, received: &SnapshotFile) {
         match self.disk.remove(&received.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, path = %received.path.display(), "cannot remove a snapshot that is not needed");
+                tracing::warn!(%error, path = %received.path.display(), "failed to remove an unneeded snapshot");
             }
             _ => {}
         }
@@ -243,10 +248,10 @@ impl SnapshotDir {
         SnapshotFile::at(incoming.path)
     }
 
-    /// Removes a file that will not be filled.
+    /// Removes a temporary file that will not be completed.
     pub(crate) fn abandon(&self, incoming: &Incoming) {
         if let Err(error) = self.disk.remove(&incoming.path) {
-            tracing::warn!(%error, path = %incoming.path.display(), "cannot remove an unfinished snapshot");
+            tracing::warn!(%error, path = %incoming.path.display(), "failed to remove an incomplete snapshot");
         }
     }
 
@@ -255,27 +260,27 @@ impl SnapshotDir {
         self.disk.open(&snapshot.path)
     }
 
-    fn place(&self, incoming: Incoming, image: &Image) -> io::Result<SnapshotFile> {
+    fn rename_into_place(&self, incoming: Incoming, image: &StateImage) -> io::Result<SnapshotFile> {
         let written = self.received(incoming);
         let first = self.path_for(image, SUFFIX);
-        let is_there = self.kept().iter().any(|kept| kept.file.path == first);
-        let path = if is_there { self.path_for(image, TWIN) } else { first };
+        let exists = self.retained().iter().any(|retained| retained.file.path == first);
+        let path = if exists { self.path_for(image, SECOND_SUFFIX) } else { first };
         self.disk.rename(&written.path, &path)?;
         self.sync_dir();
         Ok(SnapshotFile::at(path))
     }
 
-    fn keep(&self, image: &Image, file: SnapshotFile, count: usize) -> io::Result<()> {
-        let mut kept = self.kept();
-        kept.retain(|other| other.file.path != file.path);
-        kept.push(StoredSnapshot { meta: image.meta(), file, held: image.state.bytes() });
-        // A snapshot of our own may be finished after a newer one has come from the leader.
-        kept.sort_by_key(|kept| kept.meta.last_log_id);
-        let superfluous = kept.len().saturating_sub(count);
-        kept.drain(..superfluous).try_for_each(|old| self.disk.remove(&old.file.path))
+    fn retain(&self, image: &StateImage, file: SnapshotFile, count: usize) -> io::Result<()> {
+        let mut retained = self.retained();
+        retained.retain(|other| other.file.path != file.path);
+        retained.push(StoredSnapshot { meta: image.meta(), file, state_bytes: image.state.bytes() });
+        // A local snapshot may complete after a newer one has arrived from the leader.
+        retained.sort_by_key(|retained| retained.meta.last_log_id);
+        let surplus = retained.len().saturating_sub(count);
+        retained.drain(..surplus).try_for_each(|old| self.disk.remove(&old.file.path))
     }
 
-    fn path_for(&self, image: &Image, suffix: &str) -> PathBuf {
+    fn path_for(&self, image: &StateImage, suffix: &str) -> PathBuf {
         self.dir.join(format!("{:016x}{suffix}", image.applied_index()))
     }
 
@@ -285,8 +290,8 @@ impl SnapshotDir {
         }
     }
 
-    fn kept(&self) -> MutexGuard<'_, Vec<StoredSnapshot>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn retained(&self) -> MutexGuard<'_, Vec<StoredSnapshot>> {
+        self.retained.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -303,7 +308,7 @@ impl fmt::Debug for SnapshotFile {
 }
 
 impl Incoming {
-    /// Appends.
+    /// Appends `bytes` to the file.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_at(self.position, bytes)?;
         self.position += bytes.len() as u64;

@@ -1,4 +1,4 @@
-//! What was saved is found again, and what is damaged is not.
+//! Tests that saved snapshots are restored and corrupt ones are rejected.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use super::SnapshotDir;
 use crate::disk::Disk;
 use crate::disk::memory::MemoryDisk;
 use crate::error::StoreError;
-use crate::raft::Image;
-use crate::raft::codec::log_id;
+use crate::protocol::codec::log_id;
+use crate::state::StateImage;
 use crate::wal::EntryId;
 
-fn image(index: u64) -> Image {
+fn image(index: u64) -> StateImage {
     let mut state = State::default();
     for n in 0..index {
         let key = Bytes::from(format!("/registry/core/pods/{}", n % 7));
@@ -23,15 +23,15 @@ fn image(index: u64) -> Image {
         state.apply(&Command { request_id: RequestId::default(), time_ms: n, body });
     }
     let applied = Some(log_id(EntryId { term: 1, node: 1, index }));
-    Image { state: Arc::new(state), applied, ..Image::default() }
+    StateImage { state: Arc::new(state), applied, ..StateImage::default() }
 }
 
-fn open(disk: &MemoryDisk) -> (SnapshotDir, Option<Image>) {
+fn open(disk: &MemoryDisk) -> (SnapshotDir, Option<StateImage>) {
     SnapshotDir::open(Arc::new(disk.clone()), Path::new("snap"), "test").expect("the directory opens")
 }
 
 #[test]
-fn two_are_kept_and_the_newest_is_restored() {
+fn two_snapshots_are_retained_and_the_newest_is_restored() {
     let disk = MemoryDisk::default();
     let (snapshots, none) = open(&disk);
     assert!(none.is_none() && snapshots.purgeable_index().is_none());
@@ -39,34 +39,34 @@ fn two_are_kept_and_the_newest_is_restored() {
         snapshots.save(&image(index)).unwrap();
     }
     assert_eq!(snapshots.purgeable_index(), Some(20));
-    let (again, newest) = open(&disk.after_power_cut(|| false));
+    let (reopened, newest) = open(&disk.after_power_cut(|| false));
     let newest = newest.expect("there is a snapshot");
     assert_eq!(newest.applied_index(), 30);
     assert_eq!(newest.state.hash(), image(30).state.hash());
-    assert_eq!(again.purgeable_index(), Some(20));
+    assert_eq!(reopened.purgeable_index(), Some(20));
 }
 
-/// Nothing is written any more, but much was forgotten since the older one.
+/// Writes have stopped, but much was compacted since the older snapshot.
 #[test]
-fn two_of_one_entry_take_the_place_of_a_larger_one() {
+fn two_snapshots_at_one_index_replace_a_larger_one() {
     let disk = MemoryDisk::default();
     let (snapshots, _) = open(&disk);
     snapshots.save(&image(10)).unwrap();
-    let large = snapshots.largest();
+    let large = snapshots.largest_state_bytes();
     let mut small = image(20);
     Arc::make_mut(&mut small.state).advance(21);
     (0..3).for_each(|_| drop(snapshots.save(&small).unwrap()));
     assert_eq!((snapshots.purgeable_index(), disk.paths().len()), (Some(20), 2));
-    assert!(snapshots.largest() < large && snapshots.largest() == small.state.bytes());
+    assert!(snapshots.largest_state_bytes() < large && snapshots.largest_state_bytes() == small.state.bytes());
     let first = disk.paths().into_iter().max().expect("there are files");
     disk.damage(&first, 100, |byte| *byte ^= 1);
-    let (again, newest) = open(&disk);
+    let (reopened, newest) = open(&disk);
     assert_eq!(newest.map(|image| image.state.hash()), Some(small.state.hash()));
-    assert_eq!(again.purgeable_index(), None, "until there are two again");
+    assert_eq!(reopened.purgeable_index(), None, "nothing is purgeable until there are two snapshots again");
 }
 
 #[test]
-fn every_flipped_bit_is_noticed() {
+fn every_bit_flip_is_detected() {
     let disk = MemoryDisk::default();
     open(&disk).0.save(&image(12)).unwrap();
     let path = disk.paths().pop().expect("there is a file");
@@ -74,12 +74,12 @@ fn every_flipped_bit_is_noticed() {
     for offset in 0..length {
         let copy = disk.after_power_cut(|| true);
         copy.damage(&path, offset, |byte| *byte ^= 1 << (offset % 8));
-        assert!(open(&copy).1.is_none(), "a flip at {offset} of {length} went unnoticed");
+        assert!(open(&copy).1.is_none(), "a bit flip at offset {offset} of {length} was not detected");
     }
 }
 
 #[test]
-fn a_file_is_verified_without_its_state() {
+fn verify_detects_corruption_and_truncation() {
     let disk = MemoryDisk::default();
     open(&disk).0.save(&image(12)).unwrap();
     let path = disk.paths().pop().expect("there is a file");
@@ -89,12 +89,12 @@ fn a_file_is_verified_without_its_state() {
     assert!(!verified());
     disk.damage(&path, 100, |byte| *byte ^= 1);
     let length = disk.open(&path).unwrap().length().unwrap() as usize;
-    disk.cut_off(&path, length - 8);
+    disk.truncate(&path, length - 8);
     assert!(!verified(), "the last frame is missing");
 }
 
 #[test]
-fn a_damaged_snapshot_falls_back_to_the_older_one() {
+fn corrupt_snapshot_falls_back_to_the_older_one() {
     let disk = MemoryDisk::default();
     let (snapshots, _) = open(&disk);
     snapshots.save(&image(10)).unwrap();
@@ -114,7 +114,7 @@ fn unfinished_files_are_removed() {
 }
 
 #[test]
-fn a_snapshot_that_is_finished_late_is_not_the_newest() {
+fn older_snapshot_that_completes_late_is_not_the_newest() {
     let disk = MemoryDisk::default();
     let (snapshots, _) = open(&disk);
     snapshots.save(&image(30)).unwrap();
@@ -125,74 +125,75 @@ fn a_snapshot_that_is_finished_late_is_not_the_newest() {
 }
 
 #[test]
-fn what_comes_from_a_peer_is_whole_or_refused() {
+fn invalid_snapshots_from_a_peer_are_rejected() {
     let disk = MemoryDisk::default();
     let (snapshots, _) = open(&disk);
     snapshots.save(&image(12)).unwrap();
     let path = disk.paths().pop().expect("there is a file");
     let file = crate::disk::Disk::open(&disk, &path).unwrap();
-    let mut whole = vec![0; file.length().unwrap() as usize];
-    file.read_at(0, &mut whole).unwrap();
+    let mut contents = vec![0; file.length().unwrap() as usize];
+    file.read_at(0, &mut contents).unwrap();
     let accept = |bytes: &[u8]| {
         let mut incoming = snapshots.receive().unwrap();
         incoming.write(bytes).unwrap();
         snapshots.accept(incoming, &image(12).meta())
     };
-    for length in 0..whole.len() {
-        assert!(accept(&whole[..length]).is_err(), "cut off at {length} of {}", whole.len());
+    for length in 0..contents.len() {
+        assert!(accept(&contents[..length]).is_err(), "truncated at {length} of {}", contents.len());
     }
-    for at in versions_of(&whole) {
-        let mut other = whole.clone();
-        other[at] ^= 1;
-        sum_up(&mut other);
-        assert!(accept(&other).is_err(), "a state that is not the one of its hash, by byte {at}");
+    for at in versions_of(&contents) {
+        let mut tampered = contents.clone();
+        tampered[at] ^= 1;
+        fix_checksums(&mut tampered);
+        assert!(accept(&tampered).is_err(), "the state does not match its hash after flipping byte {at}");
     }
     let mut incoming = snapshots.receive().unwrap();
-    incoming.write(&whole).unwrap();
-    assert!(snapshots.accept(incoming, &image(11).meta()).is_err(), "another one was announced");
-    assert_eq!(disk.paths(), std::slice::from_ref(&path), "nothing is left of what was refused");
-    let received = accept(&whole).unwrap();
+    incoming.write(&contents).unwrap();
+    assert!(
+        snapshots.accept(incoming, &image(11).meta()).is_err(),
+        "the snapshot does not match the announced metadata"
+    );
+    assert_eq!(disk.paths(), std::slice::from_ref(&path), "rejected files are removed");
+    let received = accept(&contents).unwrap();
     snapshots.discard(&received);
     snapshots.discard(&received);
     assert_eq!(disk.paths(), [path]);
 }
 
-/// The same process may open the directory again, as recovery does; late work would remove files of its own.
+/// The same process may reopen the directory, as recovery does. Late work would remove the new user's files.
 #[tokio::test]
-async fn after_the_end_none_is_written() {
+async fn no_snapshot_is_written_after_close() {
     let disk = MemoryDisk::default();
     let snapshots = Arc::new(open(&disk).0);
     snapshots.save(&image(10)).unwrap();
-    snapshots.end().await;
-    let late = snapshots.save_aside(Arc::new(image(20))).await;
+    snapshots.close().await;
+    let late = snapshots.save_in_background(Arc::new(image(20))).await;
     assert_eq!(late.err().map(|error| error.kind()), Some(std::io::ErrorKind::Interrupted));
-    assert!(snapshots.work(|_| Ok(())).await.is_err(), "nor is one of a peer put in place");
+    assert!(snapshots.work(|_| Ok(())).await.is_err(), "a peer's snapshot is not installed either");
     assert_eq!(disk.paths().len(), 1);
 }
 
-/// A downgrade leaves the newer program's files alone.
+/// A downgrade must not touch the newer version's files.
 #[test]
-fn a_snapshot_of_a_later_format_stops_the_start() {
+fn snapshot_of_a_newer_format_fails_startup() {
     let disk = MemoryDisk::default();
     let (snapshots, _) = open(&disk);
     snapshots.save(&image(10)).unwrap();
     let mut later = snapshots.receive().unwrap();
-    let place = br#"{"format":2,"what":"is not known yet"}"#;
+    let meta = br#"{"format":2,"what":"is not known yet"}"#;
     later.write(b"XBSNAP01").unwrap();
-    later.write(&(place.len() as u32).to_le_bytes()).unwrap();
-    later.write(&crc32c::crc32c(place).to_le_bytes()).unwrap();
-    later.write(place).unwrap();
+    later.write(&(meta.len() as u32).to_le_bytes()).unwrap();
+    later.write(&crc32c::crc32c(meta).to_le_bytes()).unwrap();
+    later.write(meta).unwrap();
     let received = snapshots.received(later);
     Disk::rename(&disk, &received.path, Path::new("snap/00000000000000ff.snap")).unwrap();
-    let refused = SnapshotDir::open(Arc::new(disk.clone()), Path::new("snap"), "test").err().expect("it is refused");
-    assert!(
-        matches!(&refused, StoreError::Io { source, .. } if source.to_string().contains("version 2")),
-        "{refused:?}"
-    );
+    let error =
+        SnapshotDir::open(Arc::new(disk.clone()), Path::new("snap"), "test").err().expect("the snapshot is rejected");
+    assert!(matches!(&error, StoreError::Io { source, .. } if source.to_string().contains("version 2")), "{error:?}");
     assert_eq!(disk.paths().len(), 2, "nothing is removed");
 }
 
-/// Where the frames of a file are: first byte of the head, and of what comes after the frame.
+/// Returns the start and end offset of each frame in a file, including its header.
 fn frames(file: &[u8]) -> Vec<(usize, usize)> {
     let mut frames = Vec::new();
     let mut at = 8;
@@ -204,16 +205,16 @@ fn frames(file: &[u8]) -> Vec<(usize, usize)> {
     frames
 }
 
-/// The bytes of the third frame, which holds versions.
+/// Returns the payload range of the third frame, which holds versions.
 fn versions_of(file: &[u8]) -> std::ops::Range<usize> {
-    let (head, end) = frames(file)[2];
-    head + 8..end
+    let (start, end) = frames(file)[2];
+    start + 8..end
 }
 
-/// Makes the checksums right.
-fn sum_up(file: &mut [u8]) {
-    for (head, end) in frames(file) {
-        let sum = crc32c::crc32c(&file[head + 8..end]);
-        file[head + 4..head + 8].copy_from_slice(&sum.to_le_bytes());
+/// Recomputes the frame checksums.
+fn fix_checksums(file: &mut [u8]) {
+    for (start, end) in frames(file) {
+        let sum = crc32c::crc32c(&file[start + 8..end]);
+        file[start + 4..start + 8].copy_from_slice(&sum.to_le_bytes());
     }
 }

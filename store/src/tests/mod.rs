@@ -1,14 +1,14 @@
-//! Whole stores, over loopback and TLS.
+//! Tests of complete stores that communicate over loopback with TLS.
 
-mod busy;
+mod busy_leader;
 mod certificates;
 mod cluster;
-mod fleet;
-mod impostors;
 mod limits;
 mod operations;
-mod order;
-mod single;
-mod slow;
+mod peer_authentication;
+mod single_member;
+mod slow_operations;
+mod test_cluster;
 mod threads;
 mod watch;
+mod write_ordering;

@@ -1,23 +1,23 @@
-//! What an operator does: export and restore, recover, remove and replace; and a disk that fills up.
+//! Operator tasks: export and restore, disaster recovery, removing and replacing members, and a full disk.
 
 use std::io::Write;
 use std::time::Duration;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
-use xebec_kv::{KeyRange, Op, PastError, Txn};
+use xebec_kv::{KeyRange, Op, RevisionError, Txn};
 
-use super::fleet::{Fleet, put, soon, until};
-use crate::{Member, Rebuild, Store, StoreError, Tuning, WatchOptions, inspect, recover, restore};
+use super::test_cluster::{TestCluster, put, test_deadline, wait_until};
+use crate::{Member, RebuildOptions, Store, StoreError, Tuning, WatchOptions, inspect, recover, restore};
 
-const SKIP: u64 = 1_000_000;
+const SKIPPED_REVISIONS: u64 = 1_000_000;
 
-fn rebuild(fleet: &Fleet, seat: u64, id: u64) -> Rebuild {
-    Rebuild {
-        data_dir: fleet.data_dir(seat),
-        cluster_id: "anew".to_owned(),
-        member: Member { id, ..fleet.member(seat) },
-        skip_revisions: SKIP,
+fn rebuild(cluster: &TestCluster, old_id: u64, id: u64) -> RebuildOptions {
+    RebuildOptions {
+        data_dir: cluster.data_dir(old_id),
+        cluster_id: "new-cluster".to_owned(),
+        member: Member { id, ..cluster.member(old_id) },
+        skip_revisions: SKIPPED_REVISIONS,
     }
 }
 
@@ -36,41 +36,41 @@ async fn save(store: &Store, path: &std::path::Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_exported_state_is_inspected_and_restored() {
-    let mut fleet = Fleet::of(1, Tuning::default()).await;
+    let mut cluster = TestCluster::with_voters(1, Tuning::default()).await;
     for n in 0..300 {
-        fleet.write(1, &format!("/{}/{n}", if n % 3 == 0 { "a" } else { "b" }), &"x".repeat(5_000)).await.unwrap();
+        cluster.write(1, &format!("/{}/{n}", if n % 3 == 0 { "a" } else { "b" }), &"x".repeat(5_000)).await.unwrap();
     }
-    let path = fleet.data_dir(1).with_file_name("export");
-    save(fleet.store(1), &path).await;
-    fleet.write(1, "/late", "lost").await.unwrap();
+    let path = cluster.data_dir(1).with_file_name("export");
+    save(cluster.store(1), &path).await;
+    cluster.write(1, "/late", "lost").await.unwrap();
     let summary = inspect(&path, first_segment).unwrap();
     assert_eq!((summary.cluster_id.as_str(), summary.revision, summary.total.keys), ("fleet", 301, 300));
     assert_eq!(summary.groups.keys().collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(summary.groups["a"].keys, 100);
     assert!(summary.total.bytes > 1_500_000 && summary.file_bytes > 1_500_000);
-    let busy = restore(&path, &rebuild(&fleet, 1, 77)).await;
-    assert!(matches!(busy, Err(StoreError::Io { operation: "lock", .. })), "{:?}", busy.err());
-    fleet.shutdown(1).await;
-    restore(&path, &rebuild(&fleet, 1, 77)).await.unwrap();
-    fleet.reseat(1, 77, "anew");
-    let store = fleet.start(77).await.unwrap();
-    until("it leads by itself", || store.leadership().borrow().is_leader).await;
+    let locked = restore(&path, &rebuild(&cluster, 1, 77)).await;
+    assert!(matches!(locked, Err(StoreError::Io { operation: "lock", .. })), "{:?}", locked.err());
+    cluster.shutdown(1).await;
+    restore(&path, &rebuild(&cluster, 1, 77)).await.unwrap();
+    cluster.reassign(1, 77, "new-cluster");
+    let store = cluster.start(77).await.unwrap();
+    wait_until("the restored member is the leader", || store.leadership().borrow().is_leader).await;
     let state = store.state();
-    assert_eq!((state.revision(), state.count(b"/"), state.get(b"/late")), (301 + SKIP, 300, None));
-    assert!(matches!(state.events_after(302), Err(PastError::Compacted { .. })), "watchers start over");
-    assert_eq!(fleet.write(77, "/new", "x").await.unwrap().revision, 302 + SKIP);
-    fleet.kill(77).await;
-    let again = fleet.start(77).await.unwrap();
-    assert_eq!(again.state().revision(), 302 + SKIP);
-    assert!(fleet.data_dir(77).with_file_name("store.old").exists(), "what was there is kept");
+    assert_eq!((state.revision(), state.count(b"/"), state.get(b"/late")), (301 + SKIPPED_REVISIONS, 300, None));
+    assert!(matches!(state.events_after(302), Err(RevisionError::Compacted { .. })), "watchers must relist");
+    assert_eq!(cluster.write(77, "/new", "x").await.unwrap().revision, 302 + SKIPPED_REVISIONS);
+    cluster.kill(77).await;
+    let restarted = cluster.start(77).await.unwrap();
+    assert_eq!(restarted.state().revision(), 302 + SKIPPED_REVISIONS);
+    assert!(cluster.data_dir(77).with_file_name("store.old").exists(), "the previous data directory is retained");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_file_is_refused() {
-    let fleet = Fleet::of(1, Tuning::default()).await;
-    fleet.write(1, "/k", &"x".repeat(1000)).await.unwrap();
-    let path = fleet.data_dir(1).with_file_name("export");
-    save(fleet.store(1), &path).await;
+async fn corrupt_export_file_is_rejected() {
+    let cluster = TestCluster::with_voters(1, Tuning::default()).await;
+    cluster.write(1, "/k", &"x".repeat(1000)).await.unwrap();
+    let path = cluster.data_dir(1).with_file_name("export");
+    save(cluster.store(1), &path).await;
     let mut bytes = std::fs::read(&path).unwrap();
     let middle = bytes.len() - 200;
     bytes[middle] ^= 1;
@@ -82,133 +82,138 @@ async fn a_damaged_file_is_refused() {
     assert!(matches!(inspect(&path, first_segment), Err(StoreError::Corrupt { .. })));
 }
 
-/// Two of three are lost for good. The third becomes a cluster of one, and others join it.
+/// Two of three members are lost permanently. The third is recovered as a single-member cluster, and others join it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_survivor_is_recovered_and_grows_again() {
-    let mut fleet = Fleet::of(3, Tuning::default()).await;
+async fn surviving_member_is_recovered_and_others_join_it() {
+    let mut cluster = TestCluster::with_voters(3, Tuning::default()).await;
     for n in 0..50 {
-        fleet.write(n % 3 + 1, &format!("/k/{n}"), "x").await.unwrap();
+        cluster.write(n % 3 + 1, &format!("/k/{n}"), "x").await.unwrap();
     }
-    fleet.converge().await;
-    let revision = fleet.store(1).state().revision();
+    cluster.converge().await;
+    let revision = cluster.store(1).state().revision();
     for id in 1..=3 {
-        fleet.kill(id).await;
+        cluster.kill(id).await;
     }
-    let summary = recover(&rebuild(&fleet, 2, 22)).await.unwrap();
+    let summary = recover(&rebuild(&cluster, 2, 22)).await.unwrap();
     assert_eq!((summary.cluster_id.as_str(), summary.members.len()), ("fleet", 3));
-    fleet.reseat(2, 22, "anew");
-    fleet.start(22).await.unwrap();
-    assert_eq!(fleet.leader().await, 22);
-    assert_eq!(fleet.store(22).state().revision(), revision + SKIP);
-    assert_eq!(fleet.store(22).state().count(b"/k/"), 50);
-    fleet.write(22, "/k/after", "x").await.unwrap();
-    // An old member comes back: it finds no majority, and disturbs nobody.
-    fleet.start(1).await.unwrap();
-    fleet.reseat(3, 33, "anew");
-    std::fs::remove_dir_all(fleet.data_dir(33)).unwrap();
-    fleet.seat_afresh(33);
-    fleet.join(33).await.expect("a fresh disk joins");
-    fleet.kill(1).await;
-    fleet.write(33, "/k/later", "x").await.unwrap();
-    fleet.converge().await;
+    cluster.reassign(2, 22, "new-cluster");
+    cluster.start(22).await.unwrap();
+    assert_eq!(cluster.leader().await, 22);
+    assert_eq!(cluster.store(22).state().revision(), revision + SKIPPED_REVISIONS);
+    assert_eq!(cluster.store(22).state().count(b"/k/"), 50);
+    cluster.write(22, "/k/after", "x").await.unwrap();
+    // An old member restarts. It finds no quorum and does not disturb the new cluster.
+    cluster.start(1).await.unwrap();
+    cluster.reassign(3, 33, "new-cluster");
+    std::fs::remove_dir_all(cluster.data_dir(33)).unwrap();
+    cluster.clear_history(33);
+    cluster.join(33).await.expect("a member with an empty disk joins");
+    cluster.kill(1).await;
+    cluster.write(33, "/k/later", "x").await.unwrap();
+    cluster.converge().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn recovering_an_empty_directory_is_refused() {
-    let fleet = Fleet::of(1, Tuning::default()).await;
-    let to = Rebuild { data_dir: fleet.data_dir(1).with_file_name("nothing"), ..rebuild(&fleet, 1, 5) };
+async fn recovering_an_empty_directory_fails() {
+    let cluster = TestCluster::with_voters(1, Tuning::default()).await;
+    let to = RebuildOptions { data_dir: cluster.data_dir(1).with_file_name("nothing"), ..rebuild(&cluster, 1, 5) };
     assert!(matches!(recover(&to).await, Err(StoreError::Corrupt { .. })));
     assert!(!to.data_dir.exists());
 }
 
-/// An emptied disk under its old id would vote without knowing what it has acknowledged.
+/// A member with a wiped disk and its old ID would vote without knowing what it has acknowledged.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_emptied_disk_needs_a_new_id() {
-    let mut fleet = Fleet::of(3, Tuning::default()).await;
-    let leader = fleet.leader().await;
+async fn member_with_wiped_disk_needs_a_new_id() {
+    let mut cluster = TestCluster::with_voters(3, Tuning::default()).await;
+    let leader = cluster.leader().await;
     let lost = leader % 3 + 1;
-    fleet.kill(lost).await;
-    std::fs::remove_dir_all(fleet.data_dir(lost).join("wal")).unwrap();
-    let refused = fleet.start(lost).await;
-    assert!(matches!(refused, Err(StoreError::Emptied { .. })), "{:?}", refused.err());
-    std::fs::remove_dir_all(fleet.data_dir(lost)).unwrap();
-    let refused = fleet.start(lost).await;
-    assert!(matches!(refused, Err(StoreError::Emptied { .. })), "{:?}", refused.err());
-    fleet.store(leader).remove_member(lost, soon()).await.unwrap();
-    std::fs::remove_dir_all(fleet.data_dir(lost)).unwrap();
-    fleet.reseat(lost, 44, "fleet");
-    fleet.seat_afresh(44);
-    fleet.join(44).await.expect("with a new id it joins");
-    fleet.converge().await;
-    let members = fleet.store(44).status().committed_members;
+    cluster.kill(lost).await;
+    std::fs::remove_dir_all(cluster.data_dir(lost).join("wal")).unwrap();
+    let rejected = cluster.start(lost).await;
+    assert!(matches!(rejected, Err(StoreError::Emptied { .. })), "{:?}", rejected.err());
+    std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
+    let rejected = cluster.start(lost).await;
+    assert!(matches!(rejected, Err(StoreError::Emptied { .. })), "{:?}", rejected.err());
+    cluster.store(leader).remove_member(lost, test_deadline()).await.unwrap();
+    std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
+    cluster.reassign(lost, 44, "fleet");
+    cluster.clear_history(44);
+    cluster.join(44).await.expect("the member joins with a new ID");
+    cluster.converge().await;
+    let members = cluster.store(44).status().committed_members;
     assert!(members.contains(&44) && !members.contains(&lost), "{members:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_removed_hands_over_first() {
-    let mut fleet = Fleet::of(3, Tuning::default()).await;
-    let leader = fleet.leader().await;
-    let handed = fleet.store(leader).remove_member(leader, soon()).await;
-    let Err(StoreError::NotLeader { leader: Some(next) }) = handed else { panic!("{handed:?}") };
-    let store = fleet.store(next).clone();
-    until("the next one leads", || store.leadership().borrow().is_leader).await;
-    store.remove_member(leader, soon()).await.unwrap();
+async fn removed_leader_transfers_leadership_first() {
+    let mut cluster = TestCluster::with_voters(3, Tuning::default()).await;
+    let leader = cluster.leader().await;
+    let result = cluster.store(leader).remove_member(leader, test_deadline()).await;
+    let Err(StoreError::NotLeader { leader: Some(next) }) = result else { panic!("{result:?}") };
+    let store = cluster.store(next).clone();
+    wait_until("the successor is the leader", || store.leadership().borrow().is_leader).await;
+    store.remove_member(leader, test_deadline()).await.unwrap();
     assert_eq!(store.status().members.len(), 2);
-    fleet.kill(leader).await;
-    fleet.write(next, "/k", "x").await.unwrap();
+    cluster.kill(leader).await;
+    cluster.write(next, "/k", "x").await.unwrap();
 }
 
-/// The alarm stops what grows, wherever it was proposed, and nothing else; it ends by itself.
+/// The no-space alarm rejects writes that grow the store, through whichever member they were proposed, and nothing
+/// else. It clears automatically.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_takes_deletes_only() {
+async fn full_disk_accepts_only_deletes() {
     let tuning = Tuning { space_reserve: 1 << 20, ..Tuning::default() };
-    let fleet = Fleet::of(3, tuning).await;
-    let (leader, follower) = (fleet.leader().await, fleet.leader().await % 3 + 1);
-    fleet.write(follower, "/k", "x").await.unwrap();
-    (1..=3).for_each(|id| fleet.store(id).pretend_free_space(1000));
-    assert!(fleet.store(leader).status().no_space);
+    let cluster = TestCluster::with_voters(3, tuning).await;
+    let (leader, follower) = (cluster.leader().await, cluster.leader().await % 3 + 1);
+    cluster.write(follower, "/k", "x").await.unwrap();
+    (1..=3).for_each(|id| cluster.store(id).pretend_free_space(1000));
+    assert!(cluster.store(leader).status().no_space);
     for member in [leader, follower] {
-        let refused = fleet.store(member).txn(put("/new", "x"), soon()).await;
-        assert!(matches!(refused, Err(StoreError::NoSpace)), "{refused:?}");
-        fleet.store(member).txn_freeing(put("/k", "going"), soon()).await.expect("what leads to a delete is taken");
-        fleet.store(member).read_barrier(soon()).await.unwrap();
+        let rejected = cluster.store(member).txn(put("/new", "x"), test_deadline()).await;
+        assert!(matches!(rejected, Err(StoreError::NoSpace)), "{rejected:?}");
+        cluster
+            .store(member)
+            .txn_freeing(put("/k", "going"), test_deadline())
+            .await
+            .expect("a write that precedes a delete is accepted");
+        cluster.store(member).read_barrier(test_deadline()).await.unwrap();
     }
     let delete = Txn { success: vec![Op::Delete { key: Bytes::from_static(b"/k") }], ..Txn::default() };
-    fleet.store(follower).txn(delete, soon()).await.unwrap();
-    (1..=3).for_each(|id| fleet.store(id).pretend_free_space(u64::MAX));
-    fleet.write(follower, "/new", "x").await.expect("there is space again");
+    cluster.store(follower).txn(delete, test_deadline()).await.unwrap();
+    (1..=3).for_each(|id| cluster.store(id).pretend_free_space(u64::MAX));
+    cluster.write(follower, "/new", "x").await.expect("writes succeed once space is available");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_leader_hands_over_to_a_member_that_has_room() {
-    let fleet = Fleet::of(3, Tuning { space_reserve: 1 << 20, ..Tuning::default() }).await;
-    let full = fleet.leader().await;
-    let (roomy, also_full) = (full % 3 + 1, (full + 1) % 3 + 1);
-    [full, also_full].iter().for_each(|id| fleet.store(*id).pretend_free_space(1000));
-    let store = fleet.store(roomy).clone();
-    until("the one that has room leads", || store.leadership().borrow().is_leader).await;
-    fleet.write(full, "/k", "x").await.expect("writes go on, through whomever");
-    fleet.store(roomy).pretend_free_space(1000);
-    let refused = fleet.store(roomy).txn(put("/new", "x"), soon()).await;
-    assert!(matches!(refused, Err(StoreError::NoSpace)), "nobody has room: {refused:?}");
+async fn leader_with_full_disk_transfers_leadership_to_member_with_space() {
+    let cluster = TestCluster::with_voters(3, Tuning { space_reserve: 1 << 20, ..Tuning::default() }).await;
+    let full = cluster.leader().await;
+    let (with_space, also_full) = (full % 3 + 1, (full + 1) % 3 + 1);
+    [full, also_full].iter().for_each(|id| cluster.store(*id).pretend_free_space(1000));
+    let store = cluster.store(with_space).clone();
+    wait_until("the member with free space is the leader", || store.leadership().borrow().is_leader).await;
+    cluster.write(full, "/k", "x").await.expect("writes succeed through any member");
+    cluster.store(with_space).pretend_free_space(1000);
+    let rejected = cluster.store(with_space).txn(put("/new", "x"), test_deadline()).await;
+    assert!(matches!(rejected, Err(StoreError::NoSpace)), "no member has free space: {rejected:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn metrics_have_the_names_that_etcds_users_know() {
-    let fleet = Fleet::of(1, Tuning::default()).await;
+async fn metrics_use_etcd_names() {
+    let cluster = TestCluster::with_voters(1, Tuning::default()).await;
     for n in 0..5 {
-        fleet.write(1, "/k", &n.to_string()).await.unwrap();
+        cluster.write(1, "/k", &n.to_string()).await.unwrap();
     }
-    let mut watch = fleet.store(1).watch(KeyRange::all(), 6, WatchOptions::default()).unwrap();
+    let mut watch = cluster.store(1).watch(KeyRange::all(), 6, WatchOptions::default()).unwrap();
     watch.next().await.unwrap();
-    fleet.store(1).compact(4, soon()).await.unwrap();
-    let store = fleet.store(1);
-    store.lease_grant(7, Duration::from_secs(60), soon()).await.unwrap();
-    store.lease_renew(7, soon()).await.unwrap();
-    store.lease_revoke(7, soon()).await.unwrap();
-    store.lease_renew(7, soon()).await.expect_err("it is gone");
+    cluster.store(1).compact(4, test_deadline()).await.unwrap();
+    let store = cluster.store(1);
+    store.lease_grant(7, Duration::from_secs(60), test_deadline()).await.unwrap();
+    store.lease_renew(7, test_deadline()).await.unwrap();
+    store.lease_revoke(7, test_deadline()).await.unwrap();
+    store.lease_renew(7, test_deadline()).await.expect_err("the lease was revoked");
     let mut registry = Registry::default();
-    fleet.store(1).register_metrics(&mut registry);
+    cluster.store(1).register_metrics(&mut registry);
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
     let version = concat!("etcd_server_version{server_version=\"", env!("CARGO_PKG_VERSION"), "\"} 1");
@@ -248,7 +253,7 @@ async fn metrics_have_the_names_that_etcds_users_know() {
         ("etcd_server_heartbeat_send_failures_total", 0.0),
         ("xebec_store_no_space", 0.0),
     ];
-    for (name, expect) in exact {
-        assert_eq!(value(name), expect, "{name}");
+    for (name, expected) in exact {
+        assert_eq!(value(name), expected, "{name}");
     }
 }

@@ -1,4 +1,4 @@
-//! On which threads a leader hears its peers.
+//! Checks on which threads a leader reads from its peers.
 
 use std::io;
 use std::pin::Pin;
@@ -9,23 +9,23 @@ use futures::StreamExt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
-use super::fleet::{Fleet, put, soon};
+use super::test_cluster::{TestCluster, put, test_deadline};
 use crate::Tuning;
-use crate::world::{Callers, Incoming, PeerListener, PeerStream};
+use crate::transport::{Incoming, IncomingConnections, PeerListener, PeerStream};
 
 const WRITES: usize = 5;
 const SIZE: usize = 1 << 20;
 
-/// Bytes read on the threads of what must be on time, and on others.
-static TIMELY: AtomicUsize = AtomicUsize::new(0);
-static OTHERS: AtomicUsize = AtomicUsize::new(0);
+/// Bytes read on the latency-sensitive Raft threads, and on other threads.
+static RAFT_THREAD_BYTES: AtomicUsize = AtomicUsize::new(0);
+static OTHER_THREAD_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 struct Counted<T>(T);
 
 impl PeerListener for Counted<Box<dyn PeerListener>> {
-    fn incoming(self: Box<Self>) -> Callers {
-        let Callers { consensus, requests } = self.0.incoming();
-        Callers { consensus: counted(consensus), requests: counted(requests) }
+    fn incoming(self: Box<Self>) -> IncomingConnections {
+        let IncomingConnections { consensus, requests } = self.0.incoming();
+        IncomingConnections { consensus: counted(consensus), requests: counted(requests) }
     }
 }
 
@@ -41,8 +41,8 @@ impl AsyncRead for Counted<PeerStream> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let read = Pin::new(&mut self.0).poll_read(cx, buf);
-        let timely = std::thread::current().name() == Some("xebec-raft");
-        let count = if timely { &TIMELY } else { &OTHERS };
+        let is_raft_thread = std::thread::current().name() == Some("xebec-raft");
+        let count = if is_raft_thread { &RAFT_THREAD_BYTES } else { &OTHER_THREAD_BYTES };
         count.fetch_add(buf.filled().len() - before, Ordering::Relaxed);
         read
     }
@@ -63,15 +63,19 @@ impl AsyncWrite for Counted<PeerStream> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forwarded_writes_are_not_read_on_the_threads_of_what_must_be_on_time() {
-    let mut fleet = Fleet::new(Tuning::default());
-    fleet.listener = |listener| Box::new(Counted(listener));
-    fleet.start_first().await;
-    fleet.listener = |listener| listener;
-    fleet.join(2).await.unwrap();
+async fn forwarded_writes_are_not_read_on_raft_threads() {
+    let mut cluster = TestCluster::new(Tuning::default());
+    cluster.listener = |listener| Box::new(Counted(listener));
+    cluster.start_first().await;
+    cluster.listener = |listener| listener;
+    cluster.join(2).await.unwrap();
     for n in 0..WRITES {
-        fleet.store(2).txn(put(&format!("/{n}"), vec![1; SIZE]), soon()).await.unwrap();
+        cluster.store(2).txn(put(&format!("/{n}"), vec![1; SIZE]), test_deadline()).await.unwrap();
     }
-    let (timely, others) = (TIMELY.load(Ordering::Relaxed), OTHERS.load(Ordering::Relaxed));
-    assert!(timely < SIZE && others >= WRITES * SIZE, "{timely} and {others} bytes");
+    let (raft_bytes, other_bytes) =
+        (RAFT_THREAD_BYTES.load(Ordering::Relaxed), OTHER_THREAD_BYTES.load(Ordering::Relaxed));
+    assert!(
+        raft_bytes < SIZE && other_bytes >= WRITES * SIZE,
+        "read {raft_bytes} bytes on Raft threads and {other_bytes} on others"
+    );
 }

@@ -1,23 +1,26 @@
-//! Watches on members that come and go.
+//! Watches on members that stop and restart.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use xebec_kv::{KeyRange, Revision};
 
-use super::fleet::{Fleet, soon};
+use super::test_cluster::{TestCluster, test_deadline};
 use crate::{Store, Tuning, Watch, WatchBatch, WatchError, WatchOptions};
 
 const OPTIONS: WatchOptions = WatchOptions { previous: true, progress: Some(Duration::from_millis(50)) };
 
 fn watch(store: &Store, from: Revision) -> Watch {
-    store.watch(KeyRange::prefix("/k/"), from, OPTIONS).expect("it is kept")
+    store.watch(KeyRange::prefix("/k/"), from, OPTIONS).expect("the revision is not compacted")
 }
 
-/// Reads up to a revision, and holds what comes against the rules: in order, once, no gap.
+/// Reads up to `revision` and asserts that batches arrive in order, exactly once and without gaps.
 async fn read_to(watch: &mut Watch, revision: Revision, mut seen: Vec<WatchBatch>) -> Vec<WatchBatch> {
     while watch.progress() < revision {
-        let batch = tokio::time::timeout_at(soon(), watch.next()).await.expect("it goes on").expect("it is kept");
+        let batch = tokio::time::timeout_at(test_deadline(), watch.next())
+            .await
+            .expect("the watch makes progress")
+            .expect("the revision is not compacted");
         if batch.events.is_empty() {
             continue;
         }
@@ -30,8 +33,8 @@ async fn read_to(watch: &mut Watch, revision: Revision, mut seen: Vec<WatchBatch
     seen
 }
 
-/// Reads what is left of a watch whose store has stopped.
-async fn read_out(watch: &mut Watch, seen: &mut Vec<WatchBatch>) {
+/// Reads the remaining batches of a watch whose store has stopped.
+async fn read_to_end(watch: &mut Watch, seen: &mut Vec<WatchBatch>) {
     let ended = loop {
         match watch.next().await {
             Ok(batch) => seen.extend(Some(batch).filter(|batch| !batch.events.is_empty())),
@@ -41,27 +44,27 @@ async fn read_out(watch: &mut Watch, seen: &mut Vec<WatchBatch>) {
     assert_eq!(ended, WatchError::Stopped);
 }
 
-/// What the watches of all members saw is the same, although one was cut off from its leader, and one was started anew and
-/// resumed where it was.
+/// Watches on all members deliver the same events, even when a member loses its leader, or is restarted and its watch
+/// is resumed.
 #[tokio::test(flavor = "multi_thread")]
-async fn all_members_tell_the_same() {
-    let mut fleet = Fleet::of(3, Tuning { watch_bytes: 2_000, ..Tuning::default() }).await;
-    let mut watches: BTreeMap<u64, Watch> = (1..=3).map(|id| (id, watch(fleet.store(id), 2))).collect();
+async fn all_members_deliver_the_same_events() {
+    let mut cluster = TestCluster::with_voters(3, Tuning { watch_bytes: 2_000, ..Tuning::default() }).await;
+    let mut watches: BTreeMap<u64, Watch> = (1..=3).map(|id| (id, watch(cluster.store(id), 2))).collect();
     let mut seen: BTreeMap<u64, Vec<WatchBatch>> = (1..=3).map(|id| (id, Vec::new())).collect();
     for round in 0..3 {
-        let leader = fleet.leader().await;
+        let leader = cluster.leader().await;
         let client = leader % 3 + 1;
         for n in 0..30 {
-            fleet.write(client, &format!("/k/{}", n % 4), &format!("{round}/{n}")).await.unwrap();
+            cluster.write(client, &format!("/k/{}", n % 4), &format!("{round}/{n}")).await.unwrap();
         }
-        fleet.kill(leader).await;
-        let mut cut = watches.remove(&leader).unwrap();
-        read_out(&mut cut, seen.get_mut(&leader).unwrap()).await;
-        fleet.write(client, "/k/meanwhile", "x").await.unwrap();
-        let store = fleet.start(leader).await.unwrap();
-        watches.insert(leader, watch(&store, cut.progress() + 1));
-        fleet.converge().await;
-        let revision = fleet.store(client).state().revision();
+        cluster.kill(leader).await;
+        let mut interrupted = watches.remove(&leader).unwrap();
+        read_to_end(&mut interrupted, seen.get_mut(&leader).unwrap()).await;
+        cluster.write(client, "/k/meanwhile", "x").await.unwrap();
+        let store = cluster.start(leader).await.unwrap();
+        watches.insert(leader, watch(&store, interrupted.progress() + 1));
+        cluster.converge().await;
+        let revision = cluster.store(client).state().revision();
         for (id, watch) in &mut watches {
             let before = seen.remove(id).unwrap();
             seen.insert(*id, read_to(watch, revision, before).await);
@@ -71,41 +74,41 @@ async fn all_members_tell_the_same() {
     assert!(seen[&1] == seen[&2] && seen[&2] == seen[&3], "the same events, in the same order");
 }
 
-/// Who is too slow for history is cut off, told where to go on, and misses nothing from there.
+/// A watcher that falls behind compaction is cancelled with the revision to resume from, and misses nothing from there.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_reader_is_cut_and_goes_on_where_it_is_told() {
-    let fleet = Fleet::of(1, Tuning { watch_bytes: 2_000, ..Tuning::default() }).await;
-    let store = fleet.store(1);
+async fn slow_watcher_is_cancelled_and_resumes_from_the_reported_revision() {
+    let cluster = TestCluster::with_voters(1, Tuning { watch_bytes: 2_000, ..Tuning::default() }).await;
+    let store = cluster.store(1);
     let mut slow = watch(store, 0);
     for n in 0..50 {
-        fleet.write(1, &format!("/k/{n}"), "x").await.unwrap();
+        cluster.write(1, &format!("/k/{n}"), "x").await.unwrap();
     }
-    assert_eq!(slow.next().await.unwrap().revision, 2, "long out of the ring, and still in history");
-    store.compact(40, soon()).await.unwrap();
+    assert_eq!(slow.next().await.unwrap().revision, 2, "the event has left the ring buffer but is still in history");
+    store.compact(40, test_deadline()).await.unwrap();
     assert_eq!(slow.next().await, Err(WatchError::Compacted { requested: 3, resume_from: 41 }));
     assert!(store.watch(KeyRange::all(), 40, OPTIONS).is_err());
     let seen = read_to(&mut watch(store, 41), 51, Vec::new()).await;
     assert_eq!(seen.iter().map(|batch| batch.revision).collect::<Vec<_>>(), (41..=51).collect::<Vec<_>>());
 }
 
-/// A member that gets its state as a snapshot shows on a watch what led there, as far as it is kept.
+/// After a member installs a snapshot, its watches deliver the events that led to it, as far as history is retained.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_from_the_leader_leaves_no_gap() {
     let tuning = Tuning { segment_bytes: 64 << 10, snapshot_entries: 150, ..Tuning::default() };
-    let mut fleet = Fleet::of(1, tuning).await;
-    let deadline = soon();
+    let mut cluster = TestCluster::with_voters(1, tuning).await;
+    let deadline = test_deadline();
     let mut n = 0;
-    while fleet.store(1).status().purged_index == 0 {
-        assert!(tokio::time::Instant::now() < deadline, "nothing was purged: {:?}", fleet.store(1).status());
+    while cluster.store(1).status().purged_index == 0 {
+        assert!(tokio::time::Instant::now() < deadline, "nothing was purged: {:?}", cluster.store(1).status());
         n += 1;
-        fleet.write(1, &format!("/k/{}", n % 50), &"x".repeat(500)).await.unwrap();
+        cluster.write(1, &format!("/k/{}", n % 50), &"x".repeat(500)).await.unwrap();
     }
-    let newcomer = fleet.start(2).await.unwrap();
+    let newcomer = cluster.start(2).await.unwrap();
     let mut early = watch(&newcomer, 2);
-    let leader = fleet.leader().await;
-    fleet.store(leader).add_member(fleet.member(2), soon()).await.unwrap();
-    assert!(newcomer.status().snapshot_index > 0, "the log alone was not enough");
-    let revision = fleet.store(1).state().revision();
+    let leader = cluster.leader().await;
+    cluster.store(leader).add_member(cluster.member(2), test_deadline()).await.unwrap();
+    assert!(newcomer.status().snapshot_index > 0, "the new member must have needed a snapshot");
+    let revision = cluster.store(1).state().revision();
     let seen = read_to(&mut early, revision, Vec::new()).await;
     assert_eq!(seen.len() as u64, revision - 1, "every revision but that of the empty store");
 }

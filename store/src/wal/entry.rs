@@ -1,11 +1,11 @@
-//! What the log keeps, without regard to what it means.
+//! The values stored in the log. Entry bodies are opaque at this level.
 
 use bytes::Bytes;
 
-/// Bytes of an entry's payload before its body: term and node.
-const HEAD: usize = 16;
+/// The size of the prefix of an entry's payload: term and node.
+const PREFIX_BYTES: usize = 16;
 
-/// The name of an entry: who proposed it, and where it stands.
+/// Identifies an entry by the leader that proposed it and its position in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryId {
     pub(crate) term: u64,
@@ -13,14 +13,13 @@ pub(crate) struct EntryId {
     pub(crate) index: u64,
 }
 
-/// An entry: its name and its bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogEntry {
     pub(crate) id: EntryId,
     pub(crate) body: Bytes,
 }
 
-/// For whom this member voted, or whom it follows.
+/// The candidate that this member voted for, or the leader that it follows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SavedVote {
     pub(crate) term: u64,
@@ -38,27 +37,27 @@ impl EntryId {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<EntryId> {
-        Some(EntryId { term: number(bytes, 0)?, node: number(bytes, 8)?, index: number(bytes, 16)? })
+        Some(EntryId { term: read_u64(bytes, 0)?, node: read_u64(bytes, 8)?, index: read_u64(bytes, 16)? })
     }
 }
 
 impl LogEntry {
-    /// What its record's payload has before the body; the index is in the record's header.
-    pub(super) fn head(&self) -> [u8; HEAD] {
-        let mut bytes = [0; HEAD];
+    /// Returns the payload prefix that precedes the body. The index is stored in the record header.
+    pub(super) fn prefix(&self) -> [u8; PREFIX_BYTES] {
+        let mut bytes = [0; PREFIX_BYTES];
         bytes[..8].copy_from_slice(&self.id.term.to_le_bytes());
         bytes[8..].copy_from_slice(&self.id.node.to_le_bytes());
         bytes
     }
 
-    /// Length of its record's payload.
+    /// The length of the entry's record payload.
     pub(super) fn length(&self) -> usize {
-        HEAD + self.body.len()
+        PREFIX_BYTES + self.body.len()
     }
 
     pub(super) fn decode(index: u64, bytes: &[u8]) -> Option<LogEntry> {
-        let id = EntryId { term: number(bytes, 0)?, node: number(bytes, 8)?, index };
-        Some(LogEntry { id, body: Bytes::copy_from_slice(bytes.get(HEAD..)?) })
+        let id = EntryId { term: read_u64(bytes, 0)?, node: read_u64(bytes, 8)?, index };
+        Some(LogEntry { id, body: Bytes::copy_from_slice(bytes.get(PREFIX_BYTES..)?) })
     }
 }
 
@@ -73,10 +72,10 @@ impl SavedVote {
 
     pub(super) fn decode(bytes: &[u8]) -> Option<SavedVote> {
         let committed = *bytes.get(16)? != 0;
-        Some(SavedVote { term: number(bytes, 0)?, node: number(bytes, 8)?, committed })
+        Some(SavedVote { term: read_u64(bytes, 0)?, node: read_u64(bytes, 8)?, committed })
     }
 }
 
-fn number(bytes: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_le_bytes(bytes.get(at..at + 8)?.try_into().ok()?))
+fn read_u64(bytes: &[u8], offset: usize) -> Option<u64> {
+    Some(u64::from_le_bytes(bytes.get(offset..offset + 8)?.try_into().ok()?))
 }

@@ -2,16 +2,16 @@
 
 use std::hint::black_box;
 
-use super::record::{self, Kind};
+use super::record::{self, RecordKind};
 use super::{EntryId, LogEntry, SavedVote};
-use crate::raft::codec::decode_entry;
 
 const SEGMENT: u64 = 7;
-const KINDS: [Kind; 5] = [Kind::Entry, Kind::Vote, Kind::Purged, Kind::Truncate, Kind::Committed];
+const KINDS: [RecordKind; 5] =
+    [RecordKind::Entry, RecordKind::Vote, RecordKind::Purged, RecordKind::Truncate, RecordKind::Committed];
 
-/// Writes each line as a record, whose kind the line's first byte selects, and reads it back. Then reads the input itself as a
-/// damaged segment.
-pub fn wal_segment(bytes: &[u8]) {
+/// Writes each input line as a record, with the kind selected by its first byte, and reads it back. Then reads the raw
+/// input as a corrupt segment. Entries are passed to `decode_entry`.
+pub(crate) fn segment(bytes: &[u8], decode_entry: fn(LogEntry)) {
     let mut contents = Vec::new();
     for line in bytes.split(|byte| *byte == b'\n') {
         let Some((choice, payload)) = line.split_first() else { continue };
@@ -19,20 +19,20 @@ pub fn wal_segment(bytes: &[u8]) {
         record::write(&mut contents, SEGMENT, start as u32, kind, u64::from(*choice), &[payload]);
         let found = record::read(SEGMENT, &contents, start).expect("a written record can be read");
         assert_eq!((found.kind, found.payload, found.end), (kind, payload, contents.len()));
-        decode_payload(kind, u64::from(*choice), payload);
+        decode_payload(kind, u64::from(*choice), payload, decode_entry);
     }
     assert!(record::read(SEGMENT, bytes, 0).is_none_or(|found| found.payload.len() < bytes.len()));
     black_box(record::was_durable(SEGMENT, bytes, 0));
 }
 
-fn decode_payload(kind: Kind, index: u64, payload: &[u8]) {
+fn decode_payload(kind: RecordKind, index: u64, payload: &[u8], decode_entry: fn(LogEntry)) {
     match kind {
-        Kind::Entry => {
+        RecordKind::Entry => {
             let Some(entry) = LogEntry::decode(index, payload) else { return };
-            assert_eq!([&entry.head()[..], &entry.body[..]].concat(), payload);
-            drop(decode_entry(entry));
+            assert_eq!([&entry.prefix()[..], &entry.body[..]].concat(), payload);
+            decode_entry(entry);
         }
-        Kind::Vote => {
+        RecordKind::Vote => {
             black_box(SavedVote::decode(payload));
         }
         _ => {

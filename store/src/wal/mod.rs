@@ -1,17 +1,17 @@
-//! The write-ahead log: what makes an acknowledged write survive.
+//! The write-ahead log, which makes acknowledged writes durable.
 //!
 //! ```text
 //!  append, vote, truncate, purge ──► queue (bounded) ──► writer thread ── write, fdatasync ──► done()
-//!        │ at once                                            │ one sync for all that queued up meanwhile
+//!        │ immediately                                        │ one sync for everything queued meanwhile
 //!        ▼                                                    ▼
 //!      View (what readers see) ◄────────── locations ─── segments on disk
 //! ```
 //!
-//! All writes go through one queue and one thread, in order: votes, entries, truncations and purges can not overtake
-//! each other. The queue is bounded; at the bound the consensus core waits, and so do proposals.
+//! All writes go through one queue and one thread, so votes, entries, truncations and purges cannot be reordered. When
+//! the queue is full, the consensus core blocks, and so do proposals.
 //!
-//! An error of the disk while writing ends the process (`disk::die`): no caller is ever told of a write that failed,
-//! and none is told of one that may have.
+//! A disk error during a write terminates the process (`disk::die`), so a write that failed, or may have failed, is
+//! never acknowledged.
 
 mod entry;
 #[cfg(feature = "fuzzing")]
@@ -39,43 +39,43 @@ pub(crate) use entry::{EntryId, LogEntry, SavedVote};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use view::{Lookup, RecordLocation, View};
-use writer::{Done, Draft, Request, Writer};
+use writer::{DurableCallback, PendingRecord, Request, Writer};
 
-/// Requests that may wait for the writer. Each is a batch of the consensus core, which has few under way.
-const QUEUE: usize = 4096;
-/// A writer that has not ended by then waits for space, and has promised nothing that it did not write.
-const CLOSING: Duration = Duration::from_secs(5);
+/// The capacity of the writer's queue. Each request is a batch from the consensus core, which has only a few in flight.
+const QUEUE_CAPACITY: usize = 4096;
+/// A writer that has not exited by then is waiting for disk space. It has acknowledged nothing that it did not write.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whoever looks after what grows with the log is woken after about so much.
-const STRIDE: u64 = 4 << 20;
+/// The task that manages log growth is woken after about this many bytes.
+const GROWTH_NOTIFY_BYTES: u64 = 4 << 20;
 
-/// Bounds of a log.
+/// Size limits of a log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WalOptions {
-    /// Size of a segment file.
+    /// The size of a segment file.
     pub(crate) segment_bytes: u64,
-    /// Newest entries kept in memory, in bytes.
+    /// The size of the in-memory cache of the newest entries.
     pub(crate) cache_bytes: usize,
 }
 
-/// The log. Clones share it.
+/// A handle to the log. Clones refer to the same log.
 #[derive(Clone)]
 pub(crate) struct Wal {
     shared: Arc<Shared>,
     queue: mpsc::Sender<Request>,
 }
 
-/// What readers and the writer have in common.
+/// State shared by readers and the writer.
 struct Shared {
     dir: PathBuf,
     view: Mutex<View>,
     segments: Mutex<BTreeMap<u64, Segment>>,
-    /// Bytes appended since the start.
+    /// Bytes appended since the log was opened.
     written: AtomicU64,
-    /// Told whenever another [`STRIDE`] is written.
-    grown: Notify,
-    /// The next segment cannot be made for want of space.
-    waits: Arc<AtomicBool>,
+    /// Notified each time another [`GROWTH_NOTIFY_BYTES`] bytes have been written.
+    growth: Notify,
+    /// Set while the next segment cannot be created because the disk is full.
+    out_of_space: Arc<AtomicBool>,
 }
 
 /// A segment on disk.
@@ -83,10 +83,10 @@ struct Shared {
 struct Segment {
     file: Arc<dyn DiskFile>,
     /// The highest index of an entry ever written to it.
-    highest: Option<u64>,
+    highest_index: Option<u64>,
 }
 
-/// Where a log begins and ends.
+/// The last purged entry and the last entry of a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Extent {
     pub(crate) purged: Option<EntryId>,
@@ -94,7 +94,7 @@ pub(crate) struct Extent {
 }
 
 impl Wal {
-    /// Recovers what the directory holds and starts the writer.
+    /// Recovers the log from `dir` and starts the writer.
     pub(crate) fn open(disk: Arc<dyn Disk>, dir: &Path, options: WalOptions) -> Result<Wal, StoreError> {
         let recovered = recover::recover(&*disk, dir, options)?;
         let shared = Arc::new(Shared {
@@ -102,66 +102,67 @@ impl Wal {
             view: Mutex::new(recovered.view),
             segments: Mutex::new(recovered.segments),
             written: AtomicU64::new(0),
-            grown: Notify::new(),
-            waits: Arc::default(),
+            growth: Notify::new(),
+            out_of_space: Arc::default(),
         });
-        let (queue, requests) = mpsc::channel(QUEUE);
+        let (queue, requests) = mpsc::channel(QUEUE_CAPACITY);
         Writer::start(disk, shared.clone(), options, recovered.tail, requests)?;
         Ok(Wal { shared, queue })
     }
 
-    /// Adds entries; readers see them when this returns, `done` is called once they are on disk.
+    /// Appends entries. Readers see them when this returns, and `done` is called once they are durable.
     pub(crate) async fn append(&self, entries: Vec<LogEntry>, done: impl FnOnce() + Send + 'static) -> io::Result<()> {
-        self.show(&entries)?;
-        let drafts = entries.into_iter().map(Draft::Entry).collect();
+        self.make_visible(&entries)?;
+        let drafts = entries.into_iter().map(PendingRecord::Entry).collect();
         self.send(drafts, Box::new(done)).await
     }
 
-    /// Lets readers see entries.
-    fn show(&self, entries: &[LogEntry]) -> io::Result<()> {
+    /// Makes entries visible to readers.
+    fn make_visible(&self, entries: &[LogEntry]) -> io::Result<()> {
         let mut view = self.view();
         for entry in entries {
             let index = entry.id.index;
-            if !view.follows(index) {
-                return Err(io::Error::other(format!("entry {index} would leave a hole in the log")));
+            if !view.is_next_index(index) {
+                return Err(io::Error::other(format!("entry {index} would leave a gap in the log")));
             }
             view.push(entry.clone(), None);
         }
         Ok(())
     }
 
-    /// Saves the vote, durably.
+    /// Saves the vote durably.
     pub(crate) async fn save_vote(&self, vote: SavedVote) -> io::Result<()> {
         self.view().vote = Some(vote);
-        self.write(Draft::Vote(vote)).await
+        self.write(PendingRecord::Vote(vote)).await
     }
 
-    /// Notes how far the log is committed. The next write takes it along, or [`Wal::note_committed`].
+    /// Records the commit index in memory. It is persisted with the next write, or by [`Wal::persist_committed`].
     pub(crate) fn save_committed(&self, id: EntryId) {
         self.view().committed = Some(id);
     }
 
-    /// Has a record written of how far the log is committed, if none says so yet: damage to what was synced before it can be told
-    /// from a torn batch. Nobody waits for it, and a full queue has writes that take it along.
-    pub(crate) fn note_committed(&self) {
-        if !self.view().is_noted() {
-            drop(self.queue.try_send(Request::Write { drafts: Vec::new(), done: Box::new(|| {}) }));
+    /// Queues a record of the commit index unless one is already written. That record lets recovery distinguish
+    /// corruption of earlier synced data from a torn batch. Does not wait. If the queue is full, the queued writes
+    /// persist the index instead.
+    pub(crate) fn persist_committed(&self) {
+        if !self.view().is_commit_recorded() {
+            drop(self.queue.try_send(Request::Write { records: Vec::new(), done: Box::new(|| {}) }));
         }
     }
 
-    /// Drops all entries from `index` on, durably.
+    /// Durably removes all entries from `index` on.
     pub(crate) async fn truncate(&self, index: u64) -> io::Result<()> {
         self.view().truncate(index);
-        self.write(Draft::Truncate(index)).await
+        self.write(PendingRecord::Truncate(index)).await
     }
 
-    /// Drops all entries up to `id`, durably, and the segments that held nothing else.
+    /// Durably removes all entries up to `id`, and the segments that contain nothing else.
     pub(crate) async fn purge(&self, id: EntryId) -> io::Result<()> {
         self.view().purge(id);
-        self.write(Draft::Purged(id)).await
+        self.write(PendingRecord::Purged(id)).await
     }
 
-    /// The entries from `start` to before `end`: as many as are kept, or as fit into `max_bytes` (but one at least).
+    /// Returns the retained entries in `start..end`, up to `max_bytes` but at least one.
     pub(crate) fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<LogEntry>> {
         let found = self.view().lookup(start, end, max_bytes);
         found.into_iter().map(|lookup| self.fetch(lookup)).collect()
@@ -185,19 +186,19 @@ impl Wal {
         self.shared.written.load(Ordering::Relaxed)
     }
 
-    /// Waits until it has grown by some MiB since the last time; for one who asks again and again.
+    /// Waits until the log has grown by a few MiB since the last call. Meant for a single caller in a loop.
     pub(crate) async fn grown(&self) {
-        self.shared.grown.notified().await;
+        self.shared.growth.notified().await;
     }
 
-    /// Bytes of the entries after `index`; takes a while where there are many.
+    /// Returns the size of the entries after `index`. Slow if there are many.
     pub(crate) fn bytes_after(&self, index: u64) -> u64 {
         self.view().bytes_after(index)
     }
 
-    /// Whether the next segment cannot be made for want of space.
+    /// Whether the next segment cannot be created because the disk is full.
     pub(crate) fn waits_for_space(&self) -> bool {
-        self.shared.waits.load(Ordering::Relaxed)
+        self.shared.out_of_space.load(Ordering::Relaxed)
     }
 
     #[cfg(test)]
@@ -205,40 +206,40 @@ impl Wal {
         self.shared.segments().len()
     }
 
-    /// Writes what is queued, syncs it, and ends the writer. Later writes fail.
+    /// Writes and syncs everything queued, then stops the writer. Later writes fail.
     pub(crate) async fn close(&self) {
         let (closed, wait) = oneshot::channel();
         let closing = async { self.queue.send(Request::Close(closed)).await.is_ok() && wait.await.is_err() };
-        match tokio::time::timeout(CLOSING, closing).await {
+        match tokio::time::timeout(CLOSE_TIMEOUT, closing).await {
             Ok(false) => {}
-            Ok(true) => tracing::warn!("the log's writer ended before it was asked to"),
-            Err(_) => tracing::warn!("the log's writer does not end: it waits for the disk"),
+            Ok(true) => tracing::warn!("WAL writer exited before it was closed"),
+            Err(_) => tracing::warn!("timed out closing the WAL writer, which is waiting for the disk"),
         }
     }
 
-    /// Waits until all that was written before is durable. A state must not get to disk before the entries that led to it: after
-    /// a power cut it would stand beside a log that ends too early, or differently.
-    pub(crate) async fn settle(&self) -> io::Result<()> {
+    /// Waits until all earlier writes are durable. A state must not reach the disk before the entries that produced it,
+    /// or a power cut would leave it next to a log that ends too early or diverges.
+    pub(crate) async fn wait_until_durable(&self) -> io::Result<()> {
         self.write_all(Vec::new()).await
     }
 
-    async fn write(&self, draft: Draft) -> io::Result<()> {
+    async fn write(&self, draft: PendingRecord) -> io::Result<()> {
         self.write_all(vec![draft]).await
     }
 
-    async fn write_all(&self, drafts: Vec<Draft>) -> io::Result<()> {
+    async fn write_all(&self, drafts: Vec<PendingRecord>) -> io::Result<()> {
         let (done, wait) = oneshot::channel();
         let notify = move || {
             if done.send(()).is_err() {
-                tracing::debug!("nobody waits for a write of the log any more");
+                tracing::debug!("caller stopped waiting for a WAL write");
             }
         };
         self.send(drafts, Box::new(notify)).await?;
         wait.await.map_err(|_| closed())
     }
 
-    async fn send(&self, drafts: Vec<Draft>, done: Done) -> io::Result<()> {
-        self.queue.send(Request::Write { drafts, done }).await.map_err(|_| closed())
+    async fn send(&self, drafts: Vec<PendingRecord>, done: DurableCallback) -> io::Result<()> {
+        self.queue.send(Request::Write { records: drafts, done }).await.map_err(|_| closed())
     }
 
     fn fetch(&self, lookup: Lookup) -> io::Result<LogEntry> {
@@ -254,10 +255,10 @@ impl Wal {
 }
 
 impl Shared {
-    fn count(&self, bytes: u64) {
+    fn add_written(&self, bytes: u64) {
         let before = self.written.fetch_add(bytes, Ordering::Relaxed);
-        if (before + bytes) / STRIDE > before / STRIDE {
-            self.grown.notify_one();
+        if (before + bytes) / GROWTH_NOTIFY_BYTES > before / GROWTH_NOTIFY_BYTES {
+            self.growth.notify_one();
         }
     }
 
@@ -269,18 +270,19 @@ impl Shared {
         self.segments.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads an entry back and checks it again: what was good when written may have rotted.
+    /// Reads an entry from disk and verifies its checksum again, because the data may have been corrupted since it was
+    /// written.
     fn read_record(&self, location: RecordLocation) -> io::Result<LogEntry> {
         let file = self.segments().get(&location.segment).map(|segment| segment.file.clone());
-        let file = file.ok_or_else(purged_meanwhile)?;
-        let mut bytes = vec![0; record::HEADER + location.length as usize];
+        let file = file.ok_or_else(purged_during_read)?;
+        let mut bytes = vec![0; record::HEADER_BYTES + location.length as usize];
         file.read_at(location.offset, &mut bytes)?;
         let found = record::read(location.segment, &bytes, 0);
         let entry = found.and_then(|found| LogEntry::decode(found.index, found.payload));
         entry.ok_or_else(|| {
-            // Its file may be another segment's by now.
+            // The file may have been recycled as another segment in the meantime.
             if !self.segments().contains_key(&location.segment) {
-                return purged_meanwhile();
+                return purged_during_read();
             }
             let path = segment::path(&self.dir, location.segment);
             let reason = format!("{} is damaged at offset {}", path.display(), location.offset);
@@ -289,7 +291,7 @@ impl Shared {
     }
 }
 
-fn purged_meanwhile() -> io::Error {
+fn purged_during_read() -> io::Error {
     io::Error::other("the entry was purged while it was read")
 }
 

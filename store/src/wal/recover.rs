@@ -1,36 +1,36 @@
-//! Reading the log back, and telling a torn tail from damage.
+//! Reads the log at startup and distinguishes a torn tail from corruption.
 //!
-//! Segments before the last must be good from head to end: they were synced before the next one was begun. In the
-//! last one, the first record that is not good is either where writing stopped (everything from there on was never
-//! acknowledged: it is zeroed, and writing goes on there), or damage, which a later good record proves (see
-//! `record.rs`). A damaged log is not opened: serving without entries that this member has acknowledged could lose
+//! Every segment but the last must be entirely valid, because it was synced before the next one was started. In the
+//! last segment, the first invalid record is either where writing stopped or corruption. In the first case nothing from
+//! there on was acknowledged, so it is zeroed and writing resumes there. Corruption is proven by a later valid record
+//! (see `record.rs`). A corrupt log is not opened: serving without entries that this member has acknowledged could lose
 //! them for the whole cluster.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::entry::{EntryId, LogEntry, SavedVote};
-use super::record::{self, Kind, Record};
+use super::record::{self, Record, RecordKind};
 use super::view::{RecordLocation, View};
-use super::writer::{FORMAT, HEAD, Tail};
+use super::writer::{FORMAT_VERSION, HEADER_PAYLOAD_BYTES, Tail};
 use super::{Segment, WalOptions, segment};
-use crate::damage::too_new;
+use crate::disk::corruption::too_new;
 use crate::disk::{Disk, DiskFile, io_error};
 use crate::error::StoreError;
 
-/// What a directory held.
+/// The state recovered from a log directory.
 pub(super) struct Recovered {
     pub(super) view: View,
     pub(super) segments: BTreeMap<u64, Segment>,
-    /// The number for the next fresh segment, and where to go on in the last one if it is still open.
+    /// The number of the next new segment, and where to resume in the last one if it is still open.
     pub(super) tail: (u64, Option<Tail>),
 }
 
-/// How a segment ended.
-enum Ending {
+/// How a segment ends.
+enum SegmentEnd {
     /// With an end record.
     Closed,
-    /// With nothing, at this offset.
+    /// Without an end record; valid data stops at this offset.
     Open(usize),
 }
 
@@ -39,11 +39,11 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path, options: WalOptions) -> Resul
     disk.create_dir(dir).map_err(io_error("create", dir))?;
     let numbers = segment::list(disk, dir).map_err(io_error("list", dir))?;
     let mut recovery = Recovered { view: View::new(options.cache_bytes), segments: BTreeMap::new(), tail: (1, None) };
-    for (at, number) in numbers.iter().copied().enumerate() {
+    for (position, number) in numbers.iter().copied().enumerate() {
         let path = segment::path(dir, number);
-        let scan = Scan { number, path: &path, last: at + 1 == numbers.len() };
-        if at > 0 && numbers[at - 1] + 1 != number {
-            return Err(scan.damaged(0, "the segment before it is missing"));
+        let scan = SegmentScan { number, path: &path, is_last: position + 1 == numbers.len() };
+        if position > 0 && numbers[position - 1] + 1 != number {
+            return Err(scan.corrupt(0, "the previous segment is missing"));
         }
         recovery.add(disk, &scan)?;
     }
@@ -52,106 +52,107 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path, options: WalOptions) -> Resul
 }
 
 impl Recovered {
-    fn add(&mut self, disk: &dyn Disk, scan: &Scan<'_>) -> Result<(), StoreError> {
+    fn add(&mut self, disk: &dyn Disk, scan: &SegmentScan<'_>) -> Result<(), StoreError> {
         let file = disk.open(scan.path).map_err(io_error("open", scan.path))?;
         let contents = read_all(&*file).map_err(io_error("read", scan.path))?;
-        let (ending, highest) = scan.replay(&contents, &mut self.view)?;
-        self.segments.insert(scan.number, Segment { file: file.clone(), highest });
+        let (segment_end, highest_index) = scan.replay(&contents, &mut self.view)?;
+        self.segments.insert(scan.number, Segment { file: file.clone(), highest_index });
         self.tail = (scan.number + 1, None);
-        match ending {
-            // Never begun: its head was not written, so the segment is made anew under the same number.
-            Ending::Open(0) => {
+        match segment_end {
+            // The segment's head was never written, so it is created again with the same number.
+            SegmentEnd::Open(0) => {
                 self.segments.remove(&scan.number);
                 self.tail = (scan.number, None);
             }
-            Ending::Open(end) => {
-                zero_from(&*file, &contents, end).map_err(io_error("mend the tail of", scan.path))?;
+            SegmentEnd::Open(end) => {
+                zero_from(&*file, &contents, end).map_err(io_error("repair the tail of", scan.path))?;
                 let (capacity, position) = (contents.len() as u64, end as u64);
                 let tail = Tail { segment: scan.number, file, capacity, position, durable: position };
                 self.tail = (scan.number + 1, Some(tail));
             }
-            Ending::Closed => {}
+            SegmentEnd::Closed => {}
         }
         Ok(())
     }
 
-    /// Without holes between what was purged and the first entry.
+    /// Checks that there is no gap between the purged entries and the first entry.
     fn check_complete(&self, dir: &Path) -> Result<(), StoreError> {
         let expected = self.view.purged.map_or(0, |purged| purged.index + 1);
         let first = self.view.first_index();
         if first == expected {
             return Ok(());
         }
-        let reason = format!("it starts at entry {first}, but entries up to {expected} were not purged");
+        let reason = format!("the log starts at entry {first}, but the first unpurged entry is {expected}");
         Err(StoreError::Corrupt { path: dir.to_owned(), reason })
     }
 }
 
-/// One segment under examination.
-struct Scan<'a> {
+/// A segment that is being scanned.
+struct SegmentScan<'a> {
     number: u64,
     path: &'a Path,
-    last: bool,
+    is_last: bool,
 }
 
-impl Scan<'_> {
-    fn replay(&self, contents: &[u8], view: &mut View) -> Result<(Ending, Option<u64>), StoreError> {
+impl SegmentScan<'_> {
+    fn replay(&self, contents: &[u8], view: &mut View) -> Result<(SegmentEnd, Option<u64>), StoreError> {
         let mut offset = 0;
-        let mut highest = None;
-        // No segment is ever that small, begun or not.
-        if contents.len() < record::room(HEAD) {
-            return Err(self.damaged(contents.len(), "it is cut off"));
+        let mut highest_index = None;
+        // No segment is ever this small, even before it is first written.
+        if contents.len() < record::size_on_disk(HEADER_PAYLOAD_BYTES) {
+            return Err(self.corrupt(contents.len(), "the segment is truncated"));
         }
         while let Some(found) = record::read(self.number, contents, offset) {
-            if (found.kind == Kind::Head) != (offset == 0) {
-                return Err(self.damaged(offset, "a segment has one head, at its start"));
+            if (found.kind == RecordKind::Head) != (offset == 0) {
+                return Err(self.corrupt(offset, "a segment must have exactly one head record, at its start"));
             }
             match found.kind {
-                Kind::End => return Ok((Ending::Closed, highest)),
-                Kind::Entry => highest = highest.max(Some(found.index)),
+                RecordKind::End => return Ok((SegmentEnd::Closed, highest_index)),
+                RecordKind::Entry => highest_index = highest_index.max(Some(found.index)),
                 _ => {}
             }
             let next = found.end;
-            if found.kind == Kind::Head {
+            if found.kind == RecordKind::Head {
                 self.check_head(found.payload, contents.len())?;
             }
-            self.note(found, offset, view)?;
+            self.apply_record(found, offset, view)?;
             offset = next;
         }
-        if !self.last {
-            return Err(self.damaged(offset, "a record in the middle of the log is bad"));
+        if !self.is_last {
+            return Err(self.corrupt(offset, "a record in the middle of the log is invalid"));
         }
         if record::was_durable(self.number, contents, offset) {
-            return Err(self.damaged(offset, "a bad record is followed by good ones"));
+            return Err(self.corrupt(offset, "an invalid record is followed by valid ones"));
         }
-        Ok((Ending::Open(offset), highest))
+        Ok((SegmentEnd::Open(offset), highest_index))
     }
 
-    /// What a file that was cut off has lost was synced, and cannot be told from what was never written.
+    /// Checks the format version and the file size. The missing part of a truncated file may have been synced, and
+    /// would look like data that was never written.
     fn check_head(&self, payload: &[u8], length: usize) -> Result<(), StoreError> {
-        let (format, size) = payload.split_first().ok_or_else(|| self.damaged(0, "the head is empty"))?;
-        if *format != FORMAT {
-            return Err(io_error("read", self.path)(too_new("a log", u32::from(*format), u32::from(FORMAT))));
+        let (format, size) = payload.split_first().ok_or_else(|| self.corrupt(0, "the head record is empty"))?;
+        if *format != FORMAT_VERSION {
+            return Err(io_error("read", self.path)(too_new("a log", u32::from(*format), u32::from(FORMAT_VERSION))));
         }
         match size.try_into().map(u64::from_le_bytes) {
-            Ok(size) if size > length as u64 => Err(self.damaged(length, "it is cut off")),
-            // Without a size: from before it was written there.
+            Ok(size) if size > length as u64 => Err(self.corrupt(length, "the segment is truncated")),
+            // Older segments have no size in their head record.
             _ => Ok(()),
         }
     }
 
-    fn note(&self, found: Record<'_>, offset: usize, view: &mut View) -> Result<(), StoreError> {
-        let unreadable = || self.damaged(offset, "a record with a good checksum is not understood");
+    fn apply_record(&self, found: Record<'_>, offset: usize, view: &mut View) -> Result<(), StoreError> {
+        let unreadable = || self.corrupt(offset, "a record has a valid checksum but cannot be decoded");
         match found.kind {
-            Kind::Head | Kind::End => {}
-            Kind::Vote => view.vote = Some(SavedVote::decode(found.payload).ok_or_else(unreadable)?),
-            Kind::Committed => view.committed = Some(EntryId::decode(found.payload).ok_or_else(unreadable)?),
-            Kind::Purged => view.purge(EntryId::decode(found.payload).ok_or_else(unreadable)?),
-            Kind::Truncate => view.truncate(found.index),
-            Kind::Entry => {
+            RecordKind::Head | RecordKind::End => {}
+            RecordKind::Vote => view.vote = Some(SavedVote::decode(found.payload).ok_or_else(unreadable)?),
+            RecordKind::Committed => view.committed = Some(EntryId::decode(found.payload).ok_or_else(unreadable)?),
+            RecordKind::Purged => view.purge(EntryId::decode(found.payload).ok_or_else(unreadable)?),
+            RecordKind::Truncate => view.truncate(found.index),
+            RecordKind::Entry => {
                 let entry = LogEntry::decode(found.index, found.payload).ok_or_else(unreadable)?;
-                if !view.is_empty() && !view.follows(found.index) {
-                    return Err(self.damaged(offset, "entries are missing before this one"));
+                if !view.is_empty() && !view.is_next_index(found.index) {
+                    return Err(self.corrupt(offset, "entries are missing before this one"));
                 }
                 let (segment, offset, length) = (self.number, offset as u64, found.payload.len() as u32);
                 view.push(entry, Some(RecordLocation { segment, offset, length }));
@@ -160,7 +161,7 @@ impl Scan<'_> {
         Ok(())
     }
 
-    fn damaged(&self, offset: usize, reason: &str) -> StoreError {
+    fn corrupt(&self, offset: usize, reason: &str) -> StoreError {
         StoreError::Corrupt { path: self.path.to_owned(), reason: format!("{reason} (offset {offset})") }
     }
 }
@@ -171,7 +172,7 @@ fn read_all(file: &dyn DiskFile) -> std::io::Result<Vec<u8>> {
     Ok(contents)
 }
 
-/// Wipes a torn tail, so that no piece of it can be taken for a record later.
+/// Zeroes a torn tail, so that no part of it can later be mistaken for a record.
 fn zero_from(file: &dyn DiskFile, contents: &[u8], end: usize) -> std::io::Result<()> {
     let Some(last) = contents[end..].iter().rposition(|byte| *byte != 0) else { return Ok(()) };
     file.write_at(end as u64, &vec![0; last + 1])?;

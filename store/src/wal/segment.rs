@@ -12,7 +12,7 @@ pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:016x}{SUFFIX}"))
 }
 
-/// The numbers of the segments in a directory, ascending.
+/// Returns the numbers of the segments in a directory, in ascending order.
 pub(super) fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<u64>> {
     let names = disk.list(dir)?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();

@@ -1,13 +1,13 @@
-//! A pool of spare segments: how the next segment is ready before it is needed, and what becomes of purged ones.
+//! A pool of spare segment files: prepares the next segment before it is needed, and recycles purged ones.
 //!
-//! A spare is a file of a segment's size whose blocks are allocated and synced, so that appending to it changes no
-//! metadata and `fdatasync` has only data to write. Purged segments become spares as they are: what they hold is not
-//! taken for records of a later segment, because checksums are salted with the segment's number (see `record.rs`), and
-//! within one log no number comes twice. Only when there is none, one is made of zeros. When the log rests, one is kept.
+//! A spare is a segment-sized file whose blocks are allocated and synced, so appending to it changes no metadata and
+//! `fdatasync` only has data to write. Purged segments become spares unchanged. Their contents are not valid in a later
+//! segment, because checksums are salted with the segment number (see `record.rs`) and a log never reuses a number. A
+//! zero-filled spare is created only if there is none. While the log is idle, only one spare is retained.
 //!
-//! All of it happens on a thread of its own: renaming, removing and filling files takes longer than a batch of the log
-//! may wait (on simulated disks it takes no time, and is done at once). Segments go oldest first and each durably, so that
-//! a power cut leaves no gap in their numbers.
+//! The work runs on a dedicated thread, because renaming, removing and filling files takes longer than a log batch may
+//! wait. On simulated disks it takes no time and runs inline. Segments are retired oldest first and each durably, so a
+//! power cut leaves no gap in their numbers.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,32 +19,32 @@ use std::time::Duration;
 
 use super::segment;
 use crate::disk::{Disk, DiskFile, die, disk_is_full};
-use crate::world::Workers;
+use crate::runtime::Workers;
 
 const PREFIX: &str = "spare-";
-/// A spare that is not filled yet.
-const UNFINISHED: &str = "new";
-/// Purged segments are kept up to so many, and removed beyond: about as many as one snapshot lets go.
-const KEPT: usize = 16;
-/// After so long without anything to do, one is enough.
-const QUIET: Duration = Duration::from_secs(10);
-/// How often it is tried again to make a segment for which there is no space.
-const RETRY: Duration = Duration::from_millis(100);
+/// The extension of a spare that is not filled yet.
+const UNFINISHED_EXTENSION: &str = "new";
+/// The maximum number of spares, about as many segments as one snapshot frees. Further purged segments are removed.
+const MAX_SPARES: usize = 16;
+/// After this long without work, the pool shrinks to one spare.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The retry interval for creating a segment while the disk is full.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Where segments come from and go to.
+/// Provides files for new segments and recycles purged ones.
 pub(super) struct SegmentPool {
     shared: Arc<SharedPool>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the writer and the thread share.
+/// State shared by the writer and the pool's thread.
 struct SharedPool {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    /// Size of a spare.
+    /// The size of a spare.
     bytes: u64,
-    /// There is no space for the next segment.
-    waits: Arc<AtomicBool>,
+    /// Set while there is no disk space for the next segment.
+    out_of_space: Arc<AtomicBool>,
     state: Mutex<PoolState>,
     changed: Condvar,
 }
@@ -54,86 +54,92 @@ struct PoolState {
     ready: Vec<PathBuf>,
     /// Numbers of purged segments, oldest first.
     retired: VecDeque<u64>,
-    /// Names are never used twice.
-    named: u64,
-    /// Why the last one could not be made.
+    /// The highest number used in a spare's name. Names are never reused.
+    last_name_number: u64,
+    /// The error from the last attempt to create a spare.
     failed: Option<io::Error>,
-    ended: bool,
+    stopped: bool,
 }
 
 impl PoolState {
-    fn is_stocked(&self) -> bool {
+    fn has_spare_or_error(&self) -> bool {
         !self.ready.is_empty() || self.failed.is_some()
     }
 
-    fn next_task(&mut self) -> Option<Task> {
-        let retire = self.retired.pop_front().map(Task::Retire);
-        retire.or_else(|| (!self.is_stocked()).then_some(Task::Make))
+    fn next_task(&mut self) -> Option<PoolTask> {
+        let retire = self.retired.pop_front().map(PoolTask::Retire);
+        retire.or_else(|| (!self.has_spare_or_error()).then_some(PoolTask::Create))
     }
 }
 
-/// What is done next.
-enum Task {
+enum PoolTask {
+    /// Recycle the log segment with this number.
     Retire(u64),
-    Make,
-    Thin,
+    Create,
+    Shrink,
 }
 
 impl SegmentPool {
-    /// Takes over the spares that a directory holds. Those beside a log without segments (`fresh`) are removed: such a
-    /// log counts its segments from one again.
+    /// Adopts the spares in `dir`. If the log has no segments (`fresh`), they are removed instead, because its segment
+    /// numbers restart at one.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
         bytes: u64,
-        waits: Arc<AtomicBool>,
+        out_of_space: Arc<AtomicBool>,
         fresh: bool,
     ) -> io::Result<SegmentPool> {
-        let shared =
-            SharedPool { disk, dir: dir.to_owned(), bytes, waits, state: Mutex::default(), changed: Condvar::new() };
-        shared.look_around(fresh)?;
+        let shared = SharedPool {
+            disk,
+            dir: dir.to_owned(),
+            bytes,
+            out_of_space,
+            state: Mutex::default(),
+            changed: Condvar::new(),
+        };
+        shared.adopt_spares(fresh)?;
         let shared = Arc::new(shared);
         if shared.disk.workers() == Workers::Tasks {
             return Ok(SegmentPool { shared, thread: None });
         }
-        let works = shared.clone();
-        let thread = std::thread::Builder::new().name("xebec-wal-spare".to_owned()).spawn(move || works.work())?;
+        let worker = shared.clone();
+        let thread = std::thread::Builder::new().name("xebec-wal-spare".to_owned()).spawn(move || worker.work())?;
         Ok(SegmentPool { shared, thread: Some(thread) })
     }
 
-    /// The segment with this number, with room for at least `room` bytes, its name durable. Waits for space as long as
-    /// there is none: nothing is lost by it, since nothing of the segment is promised yet.
-    pub(super) fn take(&self, number: u64, room: u64) -> io::Result<Arc<dyn DiskFile>> {
+    /// Returns the file for segment `number`, with at least `min_bytes` bytes and a durable name. Blocks while the disk
+    /// is full, which is safe because nothing in the segment has been acknowledged yet.
+    pub(super) fn take(&self, number: u64, min_bytes: u64) -> io::Result<Arc<dyn DiskFile>> {
         let shared = &self.shared;
         if self.thread.is_none() {
-            shared.work_at_once();
+            shared.work_inline();
         }
-        let spare = if room > shared.bytes { shared.make_patiently(room)? } else { shared.next_ready()? };
+        let spare = if min_bytes > shared.bytes { shared.create_oversized(min_bytes)? } else { shared.next_ready()? };
         let path = segment::path(&shared.dir, number);
         shared.disk.rename(&spare, &path)?;
         shared.disk.sync_dir(&shared.dir)?;
         shared.disk.open(&path)
     }
 
-    /// Gives up a segment that nobody needs any more. Its purge must be durable, and older segments come first.
+    /// Retires a segment that is no longer needed. Its purge must be durable, and older segments must be retired first.
     pub(super) fn retire(&self, number: u64) {
         self.shared.state().retired.push_back(number);
         if self.thread.is_none() {
-            self.shared.work_at_once();
+            self.shared.work_inline();
         }
         self.shared.changed.notify_all();
     }
 }
 
 impl SharedPool {
-    fn look_around(&self, fresh: bool) -> io::Result<()> {
+    fn adopt_spares(&self, fresh: bool) -> io::Result<()> {
         let mut state = self.state();
         for name in self.disk.list(&self.dir)?.iter().filter(|name| name.starts_with("spare")) {
             let path = self.dir.join(name);
             let number = name.strip_prefix(PREFIX).and_then(|digits| digits.parse::<u64>().ok());
-            match number.filter(|_| !fresh && state.ready.len() < KEPT) {
+            match number.filter(|_| !fresh && state.ready.len() < MAX_SPARES) {
                 Some(number) if self.disk.open(&path)?.length()? == self.bytes => {
-                    state.named = state.named.max(number);
+                    state.last_name_number = state.last_name_number.max(number);
                     state.ready.push(path);
                 }
                 _ => self.disk.remove(&path)?,
@@ -148,56 +154,56 @@ impl SharedPool {
         }
     }
 
-    /// What the thread would do, when there is none.
-    fn work_at_once(&self) {
+    /// Runs pending tasks on the calling thread, for a pool without a thread.
+    fn work_inline(&self) {
         loop {
-            // Not held while it is performed.
+            // The lock is released before the task runs.
             let task = self.state().next_task();
             let Some(task) = task else { return };
             self.perform(task);
         }
     }
 
-    fn perform(&self, task: Task) {
+    fn perform(&self, task: PoolTask) {
         match task {
-            Task::Retire(number) => {
+            PoolTask::Retire(number) => {
                 let recycled = self.recycle(number);
                 recycled.unwrap_or_else(|error| die(&*self.disk, "recycle a log segment in", &self.dir, &error));
             }
-            Task::Make => self.fill_up(),
-            Task::Thin => self.thin_out(),
+            PoolTask::Create => self.create_spare(),
+            PoolTask::Shrink => self.shrink(),
         }
     }
 
-    /// Waits for something to do; `None`: it is over. Segments that are left are retired by a later purge.
-    fn next_task(&self) -> Option<Task> {
-        let idle = |state: &mut PoolState| !state.ended && state.retired.is_empty() && state.is_stocked();
+    /// Waits for the next task, or returns `None` on shutdown. Remaining segments are retired by a later purge.
+    fn next_task(&self) -> Option<PoolTask> {
+        let idle = |state: &mut PoolState| !state.stopped && state.retired.is_empty() && state.has_spare_or_error();
         let state = self.state();
-        let patience = if state.ready.len() > 1 { QUIET } else { Duration::MAX };
-        let waited = self.changed.wait_timeout_while(state, patience, idle);
-        let (mut state, quiet) = waited.unwrap_or_else(PoisonError::into_inner);
-        match state.ended {
+        let timeout = if state.ready.len() > 1 { IDLE_TIMEOUT } else { Duration::MAX };
+        let waited = self.changed.wait_timeout_while(state, timeout, idle);
+        let (mut state, wait_result) = waited.unwrap_or_else(PoisonError::into_inner);
+        match state.stopped {
             true => None,
-            false if quiet.timed_out() => Some(Task::Thin),
+            false if wait_result.timed_out() => Some(PoolTask::Shrink),
             false => state.next_task(),
         }
     }
 
-    /// Removes all spares but one. One that stays, because it cannot be removed, is found at the next start.
-    fn thin_out(&self) {
+    /// Removes all spares but one. A spare that cannot be removed is found again at the next start.
+    fn shrink(&self) {
         let superfluous = {
             let mut state = self.state();
-            let kept = state.ready.len().min(1);
-            state.ready.split_off(kept)
+            let retained = state.ready.len().min(1);
+            state.ready.split_off(retained)
         };
         for spare in superfluous {
             if let Err(error) = self.disk.remove(&spare) {
-                tracing::debug!(%error, path = %spare.display(), "cannot remove a spare log segment");
+                tracing::debug!(%error, path = %spare.display(), "failed to remove a spare log segment");
             }
         }
     }
 
-    /// Makes a purged segment a spare, or removes it.
+    /// Turns a purged segment into a spare, or removes it.
     fn recycle(&self, number: u64) -> io::Result<()> {
         let path = segment::path(&self.dir, number);
         let fits = self.disk.open(&path)?.length()? == self.bytes;
@@ -211,12 +217,12 @@ impl SharedPool {
         Ok(())
     }
 
-    /// Makes one spare, if that works. One that cannot be made matters to whoever needs it.
-    fn fill_up(&self) {
+    /// Tries to create one spare. A failure is reported to the next caller that needs a segment.
+    fn create_spare(&self) {
         let Some(spare) = self.name() else { return };
-        match self.make(&spare, self.bytes) {
+        match self.create_file(&spare, self.bytes) {
             Ok(()) => self.add(Some(spare)),
-            Err(error) if disk_is_full(&error) => self.rest(),
+            Err(error) if disk_is_full(&error) => self.wait_before_retry(),
             Err(error) => {
                 self.state().failed = Some(error);
                 self.changed.notify_all();
@@ -224,63 +230,63 @@ impl SharedPool {
         }
     }
 
-    /// Zeros, synced before the file gets its name.
-    fn make(&self, path: &Path, bytes: u64) -> io::Result<()> {
-        let aside = path.with_added_extension(UNFINISHED);
-        let made = self.disk.create(&aside, bytes).and_then(|file| file.sync());
-        let full = made.as_ref().is_err_and(disk_is_full);
-        self.waits.store(full, Ordering::Relaxed);
-        if full && let Err(error) = self.disk.remove(&aside) {
-            // Half a segment only takes room from the rest.
-            tracing::debug!(%error, path = %aside.display(), "cannot remove half a log segment");
+    /// Creates a zero-filled file and syncs it before giving it its final name.
+    fn create_file(&self, path: &Path, bytes: u64) -> io::Result<()> {
+        let temporary = path.with_added_extension(UNFINISHED_EXTENSION);
+        let created = self.disk.create(&temporary, bytes).and_then(|file| file.sync());
+        let full = created.as_ref().is_err_and(disk_is_full);
+        self.out_of_space.store(full, Ordering::Relaxed);
+        if full && let Err(error) = self.disk.remove(&temporary) {
+            // A partial segment would only waste space.
+            tracing::debug!(%error, path = %temporary.display(), "failed to remove a partial log segment");
         }
-        made.and_then(|()| self.disk.rename(&aside, path))
+        created.and_then(|()| self.disk.rename(&temporary, path))
     }
 
-    /// A segment of unusual size, for an unusual record.
-    #[expect(clippy::disallowed_methods, reason = "the log's writer has nothing else to do")]
-    fn make_patiently(&self, bytes: u64) -> io::Result<PathBuf> {
+    /// Creates an oversized segment for a record that does not fit a normal one, retrying while the disk is full.
+    #[expect(clippy::disallowed_methods, reason = "the WAL writer has nothing else to do while it waits")]
+    fn create_oversized(&self, bytes: u64) -> io::Result<PathBuf> {
         let path = self.dir.join("spare.large");
         loop {
-            match self.make(&path, bytes) {
-                Err(error) if disk_is_full(&error) && !self.state().ended => std::thread::sleep(RETRY),
-                made => return made.map(|()| path),
+            match self.create_file(&path, bytes) {
+                Err(error) if disk_is_full(&error) && !self.state().stopped => std::thread::sleep(RETRY_INTERVAL),
+                created => return created.map(|()| path),
             }
         }
     }
 
     fn next_ready(&self) -> io::Result<PathBuf> {
-        let none = |state: &mut PoolState| state.ready.is_empty() && state.failed.is_none() && !state.ended;
-        let mut state = self.changed.wait_while(self.state(), none).unwrap_or_else(PoisonError::into_inner);
+        let is_empty = |state: &mut PoolState| state.ready.is_empty() && state.failed.is_none() && !state.stopped;
+        let mut state = self.changed.wait_while(self.state(), is_empty).unwrap_or_else(PoisonError::into_inner);
         let spare = state.ready.pop();
         self.changed.notify_all();
         spare.ok_or_else(|| state.failed.take().unwrap_or_else(|| io::ErrorKind::Interrupted.into()))
     }
 
-    /// A name for one more spare, unless there are enough.
+    /// Returns a name for another spare, or `None` if the pool is full.
     fn name(&self) -> Option<PathBuf> {
         let mut state = self.state();
-        if state.ready.len() >= KEPT {
+        if state.ready.len() >= MAX_SPARES {
             return None;
         }
-        state.named += 1;
-        Some(self.dir.join(format!("{PREFIX}{}", state.named)))
+        state.last_name_number += 1;
+        Some(self.dir.join(format!("{PREFIX}{}", state.last_name_number)))
     }
 
     fn add(&self, spare: Option<PathBuf>) {
         let mut state = self.state();
         if let Some(spare) = spare {
             state.ready.push(spare);
-            self.waits.store(false, Ordering::Relaxed);
+            self.out_of_space.store(false, Ordering::Relaxed);
         }
         drop(state);
         self.changed.notify_all();
     }
 
-    /// A pause before the next attempt, ended by a purged segment or the end.
-    fn rest(&self) {
-        let resting = |state: &mut PoolState| state.retired.is_empty() && !state.ended;
-        let waited = self.changed.wait_timeout_while(self.state(), RETRY, resting);
+    /// Waits before the next attempt. A purged segment or shutdown ends the wait early.
+    fn wait_before_retry(&self) {
+        let should_wait = |state: &mut PoolState| state.retired.is_empty() && !state.stopped;
+        let waited = self.changed.wait_timeout_while(self.state(), RETRY_INTERVAL, should_wait);
         drop(waited.unwrap_or_else(PoisonError::into_inner));
     }
 
@@ -290,9 +296,9 @@ impl SharedPool {
 }
 
 impl Drop for SegmentPool {
-    /// Whoever opens the directory next must not meet a thread of ours.
+    /// Joins the thread, so that it is not still running when the directory is opened again.
     fn drop(&mut self) {
-        self.shared.state().ended = true;
+        self.shared.state().stopped = true;
         self.shared.changed.notify_all();
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()

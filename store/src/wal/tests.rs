@@ -1,4 +1,4 @@
-//! Power cuts, torn tails and damage.
+//! Tests of the write-ahead log under power loss, torn writes and corruption.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,19 +8,19 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use xebec_test_support::wait;
 
-use super::record::{self, Kind};
+use super::record::{self, RecordKind};
 use super::{EntryId, LogEntry, SavedVote, Wal, WalOptions};
 use crate::disk::memory::MemoryDisk;
 use crate::error::StoreError;
 
-const SMALL: WalOptions = WalOptions { segment_bytes: 4096, cache_bytes: 600 };
+const SMALL_LIMITS: WalOptions = WalOptions { segment_bytes: 4096, cache_bytes: 600 };
 
 fn dir() -> PathBuf {
     PathBuf::from("wal")
 }
 
 fn open(disk: &MemoryDisk) -> Result<Wal, StoreError> {
-    Wal::open(Arc::new(disk.clone()), &dir(), SMALL)
+    Wal::open(Arc::new(disk.clone()), &dir(), SMALL_LIMITS)
 }
 
 fn id(term: u64, index: u64) -> EntryId {
@@ -33,8 +33,10 @@ fn entry(term: u64, index: u64) -> LogEntry {
 
 async fn append(wal: &Wal, entries: Vec<LogEntry>) {
     let (done, wait) = oneshot::channel();
-    wal.append(entries, move || done.send(()).expect("the test waits")).await.expect("the log is open");
-    wait.await.expect("the writer answers");
+    wal.append(entries, move || done.send(()).expect("the test is waiting for the callback"))
+        .await
+        .expect("the log is open");
+    wait.await.expect("the writer runs the callback");
 }
 
 async fn append_each(wal: &Wal, term: u64, indexes: std::ops::Range<u64>) {
@@ -43,7 +45,7 @@ async fn append_each(wal: &Wal, term: u64, indexes: std::ops::Range<u64>) {
     }
 }
 
-/// All entries, which must be those that were written.
+/// Returns the term and index of every entry, and asserts that each entry is identical to what was written.
 fn contents(wal: &Wal) -> Vec<(u64, u64)> {
     let entries = wal.read(0, u64::MAX, usize::MAX).expect("all entries are readable");
     entries.iter().for_each(|found| assert_eq!(*found, entry(found.id.term, found.id.index)));
@@ -55,16 +57,16 @@ fn numbered(term: u64, indexes: std::ops::Range<u64>) -> Vec<(u64, u64)> {
 }
 
 fn first_segment(disk: &MemoryDisk) -> PathBuf {
-    segments(disk).into_iter().next().expect("there is a segment")
+    segments(disk).into_iter().next().expect("at least one segment exists")
 }
 
 fn segments(disk: &MemoryDisk) -> Vec<PathBuf> {
-    let named = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "seg");
-    disk.paths().into_iter().filter(named).collect()
+    let is_segment = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "seg");
+    disk.paths().into_iter().filter(is_segment).collect()
 }
 
-/// A reproducible coin.
-fn coin(mut seed: u64) -> impl FnMut() -> u64 {
+/// Returns a deterministic pseudo-random number generator.
+fn seeded_rng(mut seed: u64) -> impl FnMut() -> u64 {
     move || {
         seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         seed >> 33
@@ -72,7 +74,7 @@ fn coin(mut seed: u64) -> impl FnMut() -> u64 {
 }
 
 #[tokio::test]
-async fn everything_is_there_after_a_restart() {
+async fn entries_vote_and_commit_index_survive_restart() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     wal.save_vote(SavedVote { term: 3, node: 2, committed: true }).await.unwrap();
@@ -89,7 +91,7 @@ async fn everything_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn truncated_entries_stay_away_and_new_ones_take_their_place() {
+async fn truncated_entries_stay_replaced_after_restart() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..20).await;
@@ -101,7 +103,7 @@ async fn truncated_entries_stay_away_and_new_ones_take_their_place() {
 }
 
 #[tokio::test]
-async fn purging_frees_segments_and_survives() {
+async fn purge_frees_segments_and_survives_restart() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     wal.save_vote(SavedVote { term: 1, node: 1, committed: true }).await.unwrap();
@@ -114,7 +116,7 @@ async fn purging_frees_segments_and_survives() {
     let wal = open(&disk).unwrap();
     assert_eq!(contents(&wal), numbered(1, 180..200));
     assert_eq!(wal.extent().purged, Some(id(1, 179)));
-    assert_eq!(wal.vote(), Some(SavedVote { term: 1, node: 1, committed: true }), "heads repeat the vote");
+    assert_eq!(wal.vote(), Some(SavedVote { term: 1, node: 1, committed: true }), "segment headers repeat the vote");
     append_each(&wal, 1, 200..210).await;
 }
 
@@ -130,22 +132,22 @@ async fn a_snapshot_beyond_the_log_purges_all_of_it() {
 }
 
 #[tokio::test]
-async fn a_hole_is_refused() {
+async fn append_that_leaves_a_gap_is_rejected() {
     let wal = open(&MemoryDisk::default()).unwrap();
     append_each(&wal, 1, 0..2).await;
     assert!(wal.append(vec![entry(1, 5)], || ()).await.is_err());
 }
 
-/// The heart of it: whatever the disk kept of the unsynced sectors, every acknowledged entry is there.
+/// The central guarantee: every acknowledged entry survives, whichever unsynced sectors reached the disk.
 #[tokio::test]
-async fn power_cuts_lose_nothing_acknowledged() {
+async fn power_loss_keeps_acknowledged_entries() {
     for seed in 0..60 {
-        let mut random = coin(seed);
+        let mut random = seeded_rng(seed);
         let disk = MemoryDisk::default();
         let wal = open(&disk).unwrap();
         let count = random() % 40;
         append_each(&wal, 1, 0..count).await;
-        // Under way when the power goes.
+        // This batch is in flight when the power is cut.
         let batch = (count..count + random() % 20).map(|index| entry(1, index)).collect();
         wal.append(batch, || ()).await.unwrap();
         let after = disk.after_power_cut(|| random().is_multiple_of(2));
@@ -160,30 +162,31 @@ async fn power_cuts_lose_nothing_acknowledged() {
     }
 }
 
-/// Writes three records as one torn batch: the first is bad, the last good. Nothing of it was acknowledged.
+/// Writes three records as one batch and corrupts only the first, as a torn write would. No part of a torn batch has
+/// been acknowledged.
 #[tokio::test]
-async fn a_torn_batch_is_a_tail_even_if_its_end_is_good() {
+async fn torn_batch_is_discarded_even_if_its_last_record_is_intact() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..3).await;
-    let position = tail_of(&disk);
+    let position = end_of_records(&disk);
     append(&wal, vec![entry(1, 3), entry(1, 4), entry(1, 5)]).await;
     wal.close().await;
-    disk.damage(&first_segment(&disk), position + record::HEADER + 20, |byte| *byte ^= 1);
+    disk.damage(&first_segment(&disk), position + record::HEADER_BYTES + 20, |byte| *byte ^= 1);
     assert_eq!(contents(&open(&disk).unwrap()), numbered(1, 0..3));
 }
 
-/// Where the first segment's records end.
-fn tail_of(disk: &MemoryDisk) -> usize {
-    let bytes = bytes_of(disk, &first_segment(disk));
+/// Returns the offset at which the first segment's records end.
+fn end_of_records(disk: &MemoryDisk) -> usize {
+    let bytes = read_file(disk, &first_segment(disk));
     let mut offset = 0;
-    while let Some(found) = record::read(1, &bytes, offset).filter(|found| found.kind != Kind::End) {
+    while let Some(found) = record::read(1, &bytes, offset).filter(|found| found.kind != RecordKind::End) {
         offset = found.end;
     }
     offset
 }
 
-fn bytes_of(disk: &MemoryDisk, path: &Path) -> Vec<u8> {
+fn read_file(disk: &MemoryDisk, path: &Path) -> Vec<u8> {
     use crate::disk::Disk;
     let file = disk.open(path).unwrap();
     let mut bytes = vec![0; file.length().unwrap() as usize];
@@ -191,53 +194,60 @@ fn bytes_of(disk: &MemoryDisk, path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// Every single bit flip below the last batch is noticed, or changes nothing.
+/// Every single-bit flip before the last batch is either detected or harmless.
 #[tokio::test]
-async fn damage_in_the_middle_is_refused() {
+async fn corruption_before_the_last_batch_is_detected() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..12).await;
-    let position = tail_of(&disk);
+    let position = end_of_records(&disk);
     append(&wal, vec![entry(1, 12)]).await;
     wal.close().await;
     let path = first_segment(&disk);
-    let mut refused = 0;
+    let mut detected = 0;
     for offset in 0..position {
         disk.damage(&path, offset, |byte| *byte ^= 1 << (offset % 8));
         match open(&disk.after_power_cut(|| true)) {
-            Err(StoreError::Corrupt { .. }) => refused += 1,
+            Err(StoreError::Corrupt { .. }) => detected += 1,
             Err(error) => panic!("offset {offset}: {error:?}"),
-            // Padding between records is not part of any.
+            // Padding between records belongs to no record.
             Ok(wal) => assert_eq!(contents(&wal), numbered(1, 0..13), "offset {offset}"),
         }
         disk.damage(&path, offset, |byte| *byte ^= 1 << (offset % 8));
     }
-    assert!(refused * 10 > position * 9, "{refused} of {position} flips were refused");
+    assert!(detected * 10 > position * 9, "{detected} of {position} bit flips were detected");
 }
 
-/// Nothing was written after it but how far the log is committed.
+/// The only record written after the corrupted batch is the commit index.
 #[tokio::test]
-async fn damage_to_the_last_batch_is_refused_once_its_commit_is_noted() {
+async fn corruption_of_the_last_batch_is_detected_once_its_commit_is_recorded() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..3).await;
-    let position = tail_of(&disk);
+    let position = end_of_records(&disk);
     append(&wal, vec![entry(1, 3)]).await;
     let after_damage = |disk: &MemoryDisk| {
         let copy = disk.after_power_cut(|| true);
-        copy.damage(&first_segment(&copy), position + record::HEADER + 20, |byte| *byte ^= 1);
+        copy.damage(&first_segment(&copy), position + record::HEADER_BYTES + 20, |byte| *byte ^= 1);
         open(&copy).map(|wal| contents(&wal))
     };
-    assert_eq!(after_damage(&disk).unwrap(), numbered(1, 0..3), "it might be a torn batch");
+    assert_eq!(
+        after_damage(&disk).unwrap(),
+        numbered(1, 0..3),
+        "without a commit record, the corruption looks like a torn batch"
+    );
     wal.save_committed(id(1, 3));
-    wal.note_committed();
-    let is_noted = || tail_of(&disk) != position + record::room(16 + entry(1, 3).body.len());
-    assert!(wait::becomes_true_async(Duration::from_secs(60), is_noted).await, "the commit is noted");
+    wal.persist_committed();
+    let is_commit_recorded = || end_of_records(&disk) != position + record::size_on_disk(16 + entry(1, 3).body.len());
+    assert!(
+        wait::becomes_true_async(Duration::from_secs(60), is_commit_recorded).await,
+        "the commit record is written"
+    );
     assert!(matches!(after_damage(&disk), Err(StoreError::Corrupt { .. })));
 }
 
 #[tokio::test]
-async fn damage_in_an_earlier_segment_is_refused() {
+async fn corruption_in_an_earlier_segment_is_detected() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..100).await;
@@ -246,9 +256,9 @@ async fn damage_in_an_earlier_segment_is_refused() {
     assert!(matches!(open(&disk), Err(StoreError::Corrupt { .. })));
 }
 
-/// The last segment too, wherever it is cut: what it lost may have been acknowledged.
+/// This includes the last segment, at any length: the lost entries may have been acknowledged.
 #[tokio::test]
-async fn a_segment_that_is_cut_off_is_refused() {
+async fn truncated_segment_file_is_detected() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..40).await;
@@ -256,14 +266,14 @@ async fn a_segment_that_is_cut_off_is_refused() {
     for path in segments(&disk) {
         for length in (0..4096).step_by(61) {
             let copy = disk.after_power_cut(|| true);
-            copy.cut_off(&path, length);
+            copy.truncate(&path, length);
             assert!(matches!(open(&copy), Err(StoreError::Corrupt { .. })), "{} at {length}", path.display());
         }
     }
 }
 
 #[tokio::test]
-async fn a_missing_segment_is_refused() {
+async fn missing_segment_is_detected() {
     use crate::disk::Disk;
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
@@ -273,9 +283,9 @@ async fn a_missing_segment_is_refused() {
     assert!(matches!(open(&disk), Err(StoreError::Corrupt { .. })));
 }
 
-/// Old entries leave the cache and are read from disk, checked again.
+/// Old entries are evicted from the cache and verified again when they are read from disk.
 #[tokio::test]
-async fn reads_from_disk_are_checked() {
+async fn reads_from_disk_detect_corruption() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     append_each(&wal, 1, 0..50).await;
@@ -286,9 +296,9 @@ async fn reads_from_disk_are_checked() {
     assert_eq!(limited.len(), 1, "at least one entry, however small the limit");
 }
 
-/// The log goes on for ever in a few files, whose old contents never show.
+/// The log runs indefinitely on a few recycled files, and their stale contents are never read as entries.
 #[tokio::test]
-async fn purged_segments_are_used_again() {
+async fn purged_segments_are_recycled() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
     for step in 0..40 {
@@ -297,54 +307,54 @@ async fn purged_segments_are_used_again() {
     }
     wal.close().await;
     assert!(disk.paths().len() <= 10, "files: {:?}", disk.paths());
-    let last = segments(&disk).pop().expect("there is a segment");
+    let last = segments(&disk).pop().expect("at least one segment exists");
     let number = u64::from_str_radix(last.file_stem().unwrap().to_str().unwrap(), 16).unwrap();
     assert!(number > 20, "{number} segments were written");
-    let rest = &bytes_of(&disk, &last)[..];
+    let rest = &read_file(&disk, &last)[..];
     assert!((1..number).any(|old| (0..rest.len()).step_by(8).any(|at| record::read(old, rest, at).is_some())));
     assert_eq!(contents(&open(&disk).unwrap()), numbered(1, 1190..1200));
 }
 
-/// Records of the same size everywhere, so that what a file held before lies exactly where new records begin.
+/// All records have the same size, so the stale records of a recycled file are exactly aligned with the new ones.
 #[tokio::test]
-async fn power_cuts_lose_nothing_in_recycled_files() {
+async fn power_loss_keeps_acknowledged_entries_in_recycled_files() {
     for seed in 0..40 {
-        let mut random = coin(seed);
+        let mut random = seeded_rng(seed);
         let mut disk = MemoryDisk::default();
-        let mut life = Life::default();
+        let mut expected_log = ExpectedLog::default();
         for _ in 0..4 {
             let wal = open(&disk).unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
-            life.check(&contents(&wal), seed);
-            life.go_on(&wal, random() % 5, &mut random).await;
-            let torn = life.next..life.next + random() % 20;
+            expected_log.check(&contents(&wal), seed);
+            expected_log.append_and_purge(&wal, random() % 5, &mut random).await;
+            let torn = expected_log.next..expected_log.next + random() % 20;
             wal.append(torn.map(|index| entry(1, index)).collect(), || ()).await.unwrap();
             disk = disk.after_power_cut(|| random().is_multiple_of(2));
         }
     }
 }
 
-/// What a log was told.
+/// The expected bounds of the log, according to the acknowledged appends and purges.
 #[derive(Default)]
-struct Life {
+struct ExpectedLog {
     next: u64,
     purged: u64,
 }
 
-impl Life {
+impl ExpectedLog {
     fn check(&mut self, found: &[(u64, u64)], seed: u64) {
         let first = found.first().map_or(self.next, |(_, index)| *index);
         assert_eq!(first, self.purged, "seed {seed}");
         let end = self.purged + found.len() as u64;
-        assert!(end >= self.next, "seed {seed}: it ends at {end}, but {} entries were acknowledged", self.next);
+        assert!(end >= self.next, "seed {seed}: the log ends at {end}, but {} entries were acknowledged", self.next);
         self.next = end;
     }
 
-    async fn go_on(&mut self, wal: &Wal, steps: u64, random: &mut impl FnMut() -> u64) {
+    async fn append_and_purge(&mut self, wal: &Wal, steps: u64, random: &mut impl FnMut() -> u64) {
         for _ in 0..steps {
-            let (count, kept) = (random() % 60, random() % 30);
+            let (count, retained) = (random() % 60, random() % 30);
             append_each(wal, 1, self.next..self.next + count).await;
             self.next += count;
-            self.purged = self.purged.max((self.next + 1).saturating_sub(kept)).min(self.next);
+            self.purged = self.purged.max((self.next + 1).saturating_sub(retained)).min(self.next);
             if self.purged > 0 {
                 wal.purge(id(1, self.purged - 1)).await.unwrap();
             }

@@ -1,7 +1,7 @@
-//! The log as readers see it: which entries there are, and where each can be read.
+//! In-memory index of the log: which entries exist, and where each can be read.
 //!
-//! The newest entries are kept in memory, up to a bound in bytes; older ones are read from their segment. Appends
-//! show here at once, before they are on disk, because replication reads them while the disk still works.
+//! The newest entries are cached up to a byte limit; older ones are read from their segment. Appended entries are
+//! visible immediately, before they are durable, so that replication can proceed in parallel with the disk write.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,6 @@ use bytes::Bytes;
 
 use super::entry::{EntryId, LogEntry, SavedVote};
 
-/// Where an entry's record is on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RecordLocation {
     pub(super) segment: u64,
@@ -18,7 +17,7 @@ pub(super) struct RecordLocation {
     pub(super) length: u32,
 }
 
-/// One for each entry kept, cached or not: it is to be small.
+/// There is one slot per retained entry, cached or not, so keep this struct small.
 #[derive(Debug)]
 struct Slot {
     id: EntryId,
@@ -27,20 +26,19 @@ struct Slot {
     location: Option<RecordLocation>,
 }
 
-/// An entry, or where to find it.
+/// A cached entry, or its location on disk.
 #[derive(Debug)]
 pub(super) enum Lookup {
     Cached(LogEntry),
     OnDisk(RecordLocation),
 }
 
-/// Everything known about the log.
 #[derive(Debug, Default)]
 pub(super) struct View {
     pub(super) vote: Option<SavedVote>,
     pub(super) committed: Option<EntryId>,
-    /// The same as far as a record says so.
-    noted: Option<EntryId>,
+    /// The value of `committed` that was last handed to the writer to be recorded.
+    recorded_commit: Option<EntryId>,
     pub(super) purged: Option<EntryId>,
     slots: VecDeque<Slot>,
     cached_bytes: usize,
@@ -54,7 +52,7 @@ impl View {
         View { cache_limit, ..View::default() }
     }
 
-    /// The index of the first entry kept, or to come.
+    /// Returns the index of the first retained entry, or of the next entry if there are none.
     pub(super) fn first_index(&self) -> u64 {
         match (self.slots.front(), self.purged) {
             (Some(slot), _) => slot.id.index,
@@ -63,31 +61,30 @@ impl View {
         }
     }
 
-    /// The newest entry, or the last one purged.
+    /// Returns the ID of the newest entry, or of the last purged entry if there are none.
     pub(super) fn last(&self) -> Option<EntryId> {
         self.slots.back().map(|slot| slot.id).or(self.purged)
     }
 
-    /// Whether there are no entries.
     pub(super) fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
 
-    /// Whether an entry with this index would leave no hole.
-    pub(super) fn follows(&self, index: u64) -> bool {
+    /// Whether appending an entry with this index would leave no gap.
+    pub(super) fn is_next_index(&self, index: u64) -> bool {
         self.slots.is_empty() && self.purged.is_none() || self.last().is_some_and(|last| last.index + 1 == index)
     }
 
-    /// Whether a record says how far the log is committed.
-    pub(super) fn is_noted(&self) -> bool {
-        self.noted == self.committed
+    /// Whether the current commit index has been recorded in the log.
+    pub(super) fn is_commit_recorded(&self) -> bool {
+        self.recorded_commit == self.committed
     }
 
-    /// How far the log is committed, for a record that is to say so; `None`: one does.
-    pub(super) fn take_note(&mut self) -> Option<EntryId> {
-        let news = self.committed.filter(|_| !self.is_noted());
-        self.noted = self.committed;
-        news
+    /// Returns the commit index for the caller to record, or `None` if it is already recorded.
+    pub(super) fn take_unrecorded_commit(&mut self) -> Option<EntryId> {
+        let unrecorded = self.committed.filter(|_| !self.is_commit_recorded());
+        self.recorded_commit = self.committed;
+        unrecorded
     }
 
     pub(super) fn push(&mut self, entry: LogEntry, location: Option<RecordLocation>) {
@@ -96,15 +93,15 @@ impl View {
         self.evict();
     }
 
-    /// Notes where an entry was written, if it is still the one at its index.
-    pub(super) fn placed(&mut self, id: EntryId, location: RecordLocation) {
+    /// Records where an entry was written, unless another entry has since replaced it at that index.
+    pub(super) fn set_location(&mut self, id: EntryId, location: RecordLocation) {
         let Some(slot) = self.position(id.index).and_then(|at| self.slots.get_mut(at)) else { return };
         if slot.id == id {
             slot.location = Some(location);
         }
     }
 
-    /// Drops entries from `index` on.
+    /// Drops the entries at `index` and after.
     pub(super) fn truncate(&mut self, index: u64) {
         while self.slots.back().is_some_and(|slot| slot.id.index >= index) {
             let dropped = self.slots.pop_back();
@@ -113,7 +110,7 @@ impl View {
         self.cached_from = self.cached_from.min(self.slots.len());
     }
 
-    /// Drops entries up to `id`.
+    /// Drops the entries up to and including `id`.
     pub(super) fn purge(&mut self, id: EntryId) {
         self.purged = self.purged.max(Some(id));
         while self.slots.front().is_some_and(|slot| slot.id.index <= id.index) {
@@ -123,7 +120,7 @@ impl View {
         }
     }
 
-    /// The entries from `start` to before `end`, as many as there are, until `max_bytes` are exceeded.
+    /// Returns the existing entries in `start..end`, stopping after the entry that reaches `max_bytes`.
     pub(super) fn lookup(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Lookup> {
         let from = self.position(start.max(self.first_index())).unwrap_or(self.slots.len());
         let mut bytes = 0;
@@ -136,7 +133,7 @@ impl View {
         fits.filter_map(Slot::lookup).collect()
     }
 
-    /// Bytes of the entries after `index`.
+    /// Returns the total size in bytes of the entries after `index`.
     pub(super) fn bytes_after(&self, index: u64) -> u64 {
         let newer = self.slots.iter().rev().take_while(|slot| slot.id.index > index);
         newer.map(|slot| slot.size() as u64).sum()
@@ -153,7 +150,8 @@ impl View {
         self.cached_bytes -= cached;
     }
 
-    /// Frees the oldest cached entries that are on disk, down to the limit.
+    /// Evicts the oldest cached entries until the cache is within its limit. Entries that are not yet on disk stay
+    /// cached.
     fn evict(&mut self) {
         while self.cached_bytes > self.cache_limit {
             let Some(slot) = self.slots.get_mut(self.cached_from) else { return };

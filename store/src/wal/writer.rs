@@ -1,7 +1,7 @@
-//! The thread that writes the log.
+//! The log writer thread, which implements group commit.
 //!
-//! It takes whatever has queued up, writes it at once, syncs once, and then tells everybody: while the disk is busy
-//! with one batch, the next one gathers. Nothing else writes to the segments.
+//! It takes all queued requests, writes them together, syncs once, and then runs their callbacks. The next batch
+//! accumulates while the disk is busy. Nothing else writes to the segments.
 
 use std::io;
 use std::sync::Arc;
@@ -9,22 +9,23 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
 use super::entry::{EntryId, LogEntry, SavedVote};
-use super::record::{self, Kind};
+use super::record::{self, RecordKind};
 use super::segment_pool::SegmentPool;
 use super::view::RecordLocation;
 use super::{Segment, Shared, WalOptions};
 use crate::disk::{Disk, DiskFile, die, io_error};
 use crate::error::StoreError;
 
-/// The format's version, in the head of each segment.
-pub(super) const FORMAT: u8 = 1;
-/// Bytes of a head's payload: the format's version, and the size of the file, by which one that was cut off is known.
-pub(super) const HEAD: usize = 9;
-/// A batch takes no more requests once it has so many bytes, so that nobody waits for an endless one.
+/// Format version, stored in each segment header.
+pub(super) const FORMAT_VERSION: u8 = 1;
+/// Size in bytes of a segment header's payload: the format version and the file size, which is used to detect a
+/// truncated file.
+pub(super) const HEADER_PAYLOAD_BYTES: usize = 9;
+/// A batch accepts no more requests once it reaches this size, which bounds how long a request waits.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// What to write.
-pub(super) enum Draft {
+/// A record that has not been written yet.
+pub(super) enum PendingRecord {
     Entry(LogEntry),
     Vote(SavedVote),
     Committed(EntryId),
@@ -32,21 +33,21 @@ pub(super) enum Draft {
     Purged(EntryId),
 }
 
-/// What to do when it is on disk.
-pub(super) type Done = Box<dyn FnOnce() + Send>;
+/// Callback that runs once the records are durable.
+pub(super) type DurableCallback = Box<dyn FnOnce() + Send>;
 
 pub(super) enum Request {
-    Write { drafts: Vec<Draft>, done: Done },
+    Write { records: Vec<PendingRecord>, done: DurableCallback },
     Close(oneshot::Sender<()>),
 }
 
-/// Where writing goes on.
+/// The active segment and the write position in it.
 pub(super) struct Tail {
     pub(super) segment: u64,
     pub(super) file: Arc<dyn DiskFile>,
     pub(super) capacity: u64,
     pub(super) position: u64,
-    /// Up to where everything is synced.
+    /// Offset up to which the file is synced.
     pub(super) durable: u64,
 }
 
@@ -58,7 +59,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread; without a tail in a fresh segment.
+    /// Starts the writer thread. Opens a new segment if there is no tail to continue from.
     pub(super) fn start(
         disk: Arc<dyn Disk>,
         shared: Arc<Shared>,
@@ -68,11 +69,14 @@ impl Writer {
     ) -> Result<(), StoreError> {
         let dir = shared.dir.clone();
         let is_fresh = tail.is_none() && shared.segments().is_empty();
-        let segment_pool = SegmentPool::open(disk.clone(), &dir, options.segment_bytes, shared.waits.clone(), is_fresh);
+        let segment_pool =
+            SegmentPool::open(disk.clone(), &dir, options.segment_bytes, shared.out_of_space.clone(), is_fresh);
         let segment_pool = segment_pool.map_err(io_error("prepare log segments in", &dir))?;
         let tail = match tail {
             Some(tail) => tail,
-            None => fresh(&segment_pool, &shared, next, 0).map_err(io_error("create a log segment in", &dir))?,
+            None => {
+                open_new_segment(&segment_pool, &shared, next, 0).map_err(io_error("create a log segment in", &dir))?
+            }
         };
         let writer = Writer { disk, shared, segment_pool, tail };
         let workers = writer.disk.workers();
@@ -81,7 +85,7 @@ impl Writer {
 
     async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
         while let Some(first) = requests.recv().await {
-            let (batch, closing) = gather(first, &mut requests);
+            let (batch, closing) = collect_batch(first, &mut requests);
             match closing {
                 Some(closed) => return self.close(batch, closed).await,
                 None => self.write(batch).await,
@@ -93,7 +97,7 @@ impl Writer {
         self.write(batch).await;
         drop(self);
         if closed.send(()).is_err() {
-            tracing::debug!("nobody waits for the log to close any more");
+            tracing::debug!("log closed after the caller stopped waiting");
         }
     }
 
@@ -104,17 +108,17 @@ impl Writer {
     }
 
     async fn try_write(&mut self, mut batch: Batch) -> io::Result<()> {
-        let committed = self.shared.view().take_note();
-        batch.add(committed.map(Draft::Committed));
-        let room = (batch.bytes + record::room(0)) as u64;
-        if self.tail.position + room > self.tail.capacity {
-            self.roll(room)?;
+        let committed = self.shared.view().take_unrecorded_commit();
+        batch.add(committed.map(PendingRecord::Committed));
+        let needed_bytes = (batch.bytes + record::size_on_disk(0)) as u64;
+        if self.tail.position + needed_bytes > self.tail.capacity {
+            self.roll(needed_bytes)?;
         }
         let (buffer, locations) = self.encode(&batch);
         self.tail.file.write_at(self.tail.position, &buffer)?;
         self.tail.position += buffer.len() as u64;
-        self.shared.count(buffer.len() as u64);
-        self.let_the_disk_work().await;
+        self.shared.add_written(buffer.len() as u64);
+        self.simulate_sync_latency().await;
         self.tail.file.sync()?;
         self.tail.durable = self.tail.position;
         self.publish(&locations);
@@ -125,22 +129,22 @@ impl Writer {
         Ok(())
     }
 
-    /// Real disks work in the sync.
-    async fn let_the_disk_work(&self) {
-        let takes = self.disk.sync_takes();
-        if !takes.is_zero() {
-            tokio::time::sleep(takes).await;
+    /// Simulates sync latency. A real disk has none here, because it blocks in the sync call.
+    async fn simulate_sync_latency(&self) {
+        let latency = self.disk.sync_takes();
+        if !latency.is_zero() {
+            tokio::time::sleep(latency).await;
         }
     }
 
     fn encode(&self, batch: &Batch) -> (Vec<u8>, Vec<(EntryId, RecordLocation)>) {
         let mut buffer = Vec::with_capacity(batch.bytes);
-        let mut locations = Vec::with_capacity(batch.drafts.len());
+        let mut locations = Vec::with_capacity(batch.records.len());
         let (segment, durable) = (self.tail.segment, self.tail.durable as u32);
-        for draft in &batch.drafts {
+        for pending in &batch.records {
             let offset = self.tail.position + buffer.len() as u64;
-            draft.write(&mut buffer, segment, durable);
-            if let Draft::Entry(entry) = draft {
+            pending.write(&mut buffer, segment, durable);
+            if let PendingRecord::Entry(entry) = pending {
                 locations.push((entry.id, RecordLocation { segment, offset, length: entry.length() as u32 }));
             }
         }
@@ -150,27 +154,27 @@ impl Writer {
     fn publish(&self, locations: &[(EntryId, RecordLocation)]) {
         let highest = locations.iter().map(|(id, _)| id.index).max();
         if let Some(segment) = self.shared.segments().get_mut(&self.tail.segment) {
-            segment.highest = segment.highest.max(highest);
+            segment.highest_index = segment.highest_index.max(highest);
         }
         let mut view = self.shared.view();
-        locations.iter().for_each(|(id, location)| view.placed(*id, *location));
+        locations.iter().for_each(|(id, location)| view.set_location(*id, *location));
     }
 
     /// Closes the segment and opens the next.
-    fn roll(&mut self, room: u64) -> io::Result<()> {
+    fn roll(&mut self, needed_bytes: u64) -> io::Result<()> {
         let mut end = Vec::new();
-        record::write(&mut end, self.tail.segment, self.tail.durable as u32, Kind::End, 0, &[]);
+        record::write(&mut end, self.tail.segment, self.tail.durable as u32, RecordKind::End, 0, &[]);
         self.tail.file.write_at(self.tail.position, &end)?;
         self.tail.file.sync()?;
-        self.tail = fresh(&self.segment_pool, &self.shared, self.tail.segment + 1, room)?;
+        self.tail = open_new_segment(&self.segment_pool, &self.shared, self.tail.segment + 1, needed_bytes)?;
         Ok(())
     }
 
-    /// Gives up the oldest segments, as far as they hold only entries whose purge is durable.
+    /// Retires the oldest segments that contain only entries whose purge is durable.
     fn retire_purged(&self, purged: EntryId) {
         let mut segments = self.shared.segments();
         while let Some(oldest) = segments.first_entry() {
-            let needed = oldest.get().highest.is_some_and(|highest| highest > purged.index);
+            let needed = oldest.get().highest_index.is_some_and(|highest| highest > purged.index);
             if needed || *oldest.key() == self.tail.segment {
                 return;
             }
@@ -180,39 +184,44 @@ impl Writer {
     }
 }
 
-/// Takes what has queued up, until there is enough or the log is to be closed.
-fn gather(first: Request, requests: &mut mpsc::Receiver<Request>) -> (Batch, Option<oneshot::Sender<()>>) {
+/// Collects queued requests until the batch is full or a close request is found.
+fn collect_batch(first: Request, requests: &mut mpsc::Receiver<Request>) -> (Batch, Option<oneshot::Sender<()>>) {
     let mut batch = Batch::default();
-    let mut closing = batch.take(first);
+    let mut closing = batch.add_request(first);
     while closing.is_none() && batch.bytes < BATCH_BYTES {
         let Ok(next) = requests.try_recv() else { break };
-        closing = batch.take(next);
+        closing = batch.add_request(next);
     }
     (batch, closing)
 }
 
-/// Opens a fresh segment. Its head repeats what must not be lost with the segments before it, and is synced before
-/// any of those can be removed.
-fn fresh(segment_pool: &SegmentPool, shared: &Shared, number: u64, room: u64) -> io::Result<Tail> {
+/// Opens a new segment. Its header repeats the state that must outlive earlier segments, and is synced before any of
+/// them can be removed.
+fn open_new_segment(segment_pool: &SegmentPool, shared: &Shared, number: u64, needed_bytes: u64) -> io::Result<Tail> {
     let repeated = {
         let view = shared.view();
-        [view.vote.map(Draft::Vote), view.purged.map(Draft::Purged), view.committed.map(Draft::Committed)]
+        [
+            view.vote.map(PendingRecord::Vote),
+            view.purged.map(PendingRecord::Purged),
+            view.committed.map(PendingRecord::Committed),
+        ]
     };
-    let head_room: usize = record::room(HEAD) + repeated.iter().flatten().map(Draft::room).sum::<usize>();
-    let file = segment_pool.take(number, room + head_room as u64)?;
+    let header_bytes: usize = record::size_on_disk(HEADER_PAYLOAD_BYTES)
+        + repeated.iter().flatten().map(PendingRecord::size_on_disk).sum::<usize>();
+    let file = segment_pool.take(number, needed_bytes + header_bytes as u64)?;
     let capacity = file.length()?;
-    let mut head = Vec::with_capacity(head_room);
-    record::write(&mut head, number, 0, Kind::Head, 0, &[&head_payload(capacity)]);
-    repeated.iter().flatten().for_each(|draft| draft.write(&mut head, number, 0));
+    let mut head = Vec::with_capacity(header_bytes);
+    record::write(&mut head, number, 0, RecordKind::Head, 0, &[&header_payload(capacity)]);
+    repeated.iter().flatten().for_each(|pending| pending.write(&mut head, number, 0));
     file.write_at(0, &head)?;
     file.sync()?;
-    shared.segments().insert(number, Segment { file: file.clone(), highest: None });
+    shared.segments().insert(number, Segment { file: file.clone(), highest_index: None });
     let position = head.len() as u64;
     Ok(Tail { segment: number, capacity, file, position, durable: position })
 }
 
-fn head_payload(capacity: u64) -> [u8; HEAD] {
-    let mut payload = [FORMAT; HEAD];
+fn header_payload(capacity: u64) -> [u8; HEADER_PAYLOAD_BYTES] {
+    let mut payload = [FORMAT_VERSION; HEADER_PAYLOAD_BYTES];
     payload[1..].copy_from_slice(&capacity.to_le_bytes());
     payload
 }
@@ -220,17 +229,17 @@ fn head_payload(capacity: u64) -> [u8; HEAD] {
 /// Requests that are written and synced together.
 #[derive(Default)]
 struct Batch {
-    drafts: Vec<Draft>,
-    done: Vec<Done>,
+    records: Vec<PendingRecord>,
+    done: Vec<DurableCallback>,
     bytes: usize,
 }
 
 impl Batch {
-    /// Adds a request; one to close the log is given back.
-    fn take(&mut self, request: Request) -> Option<oneshot::Sender<()>> {
+    /// Adds a write request to the batch. For a close request, returns its reply channel instead.
+    fn add_request(&mut self, request: Request) -> Option<oneshot::Sender<()>> {
         match request {
-            Request::Write { drafts, done } => {
-                self.add(drafts);
+            Request::Write { records, done } => {
+                self.add(records);
                 self.done.push(done);
                 None
             }
@@ -238,38 +247,40 @@ impl Batch {
         }
     }
 
-    /// The highest purge among them.
+    /// Returns the highest purged entry ID in the batch.
     fn purged(&self) -> Option<EntryId> {
-        let purges =
-            self.drafts.iter().filter_map(|draft| if let Draft::Purged(id) = draft { Some(*id) } else { None });
+        let purges = self
+            .records
+            .iter()
+            .filter_map(|pending| if let PendingRecord::Purged(id) = pending { Some(*id) } else { None });
         purges.max()
     }
 
-    fn add(&mut self, drafts: impl IntoIterator<Item = Draft>) {
-        let first = self.drafts.len();
-        self.drafts.extend(drafts);
-        self.bytes += self.drafts[first..].iter().map(Draft::room).sum::<usize>();
+    fn add(&mut self, records: impl IntoIterator<Item = PendingRecord>) {
+        let first = self.records.len();
+        self.records.extend(records);
+        self.bytes += self.records[first..].iter().map(PendingRecord::size_on_disk).sum::<usize>();
     }
 }
 
-impl Draft {
-    /// Appends its record to `buffer`.
+impl PendingRecord {
+    /// Appends the encoded record to `buffer`.
     fn write(&self, buffer: &mut Vec<u8>, segment: u64, durable: u32) {
         let mut write = |kind, index, payload: &[&[u8]]| record::write(buffer, segment, durable, kind, index, payload);
         match self {
-            Draft::Entry(entry) => write(Kind::Entry, entry.id.index, &[&entry.head(), &entry.body]),
-            Draft::Vote(vote) => write(Kind::Vote, 0, &[&vote.encode()]),
-            Draft::Committed(id) => write(Kind::Committed, id.index, &[&id.encode()]),
-            Draft::Truncate(index) => write(Kind::Truncate, *index, &[]),
-            Draft::Purged(id) => write(Kind::Purged, id.index, &[&id.encode()]),
+            PendingRecord::Entry(entry) => write(RecordKind::Entry, entry.id.index, &[&entry.prefix(), &entry.body]),
+            PendingRecord::Vote(vote) => write(RecordKind::Vote, 0, &[&vote.encode()]),
+            PendingRecord::Committed(id) => write(RecordKind::Committed, id.index, &[&id.encode()]),
+            PendingRecord::Truncate(index) => write(RecordKind::Truncate, *index, &[]),
+            PendingRecord::Purged(id) => write(RecordKind::Purged, id.index, &[&id.encode()]),
         }
     }
 
-    fn room(&self) -> usize {
+    fn size_on_disk(&self) -> usize {
         match self {
-            Draft::Entry(entry) => record::room(entry.length()),
-            Draft::Vote(_) | Draft::Committed(_) | Draft::Purged(_) => record::room(24),
-            Draft::Truncate(_) => record::room(0),
+            PendingRecord::Entry(entry) => record::size_on_disk(entry.length()),
+            PendingRecord::Vote(_) | PendingRecord::Committed(_) | PendingRecord::Purged(_) => record::size_on_disk(24),
+            PendingRecord::Truncate(_) => record::size_on_disk(0),
         }
     }
 }

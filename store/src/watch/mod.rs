@@ -1,21 +1,19 @@
-//! Watching: every change of a range of keys, in order, without a gap, from any kept revision on.
+//! Watches: every change to a key range, in order and without gaps, from any retained revision.
 //!
 //! ```text
-//!  apply ──batch──► Ring (bounded bytes) ──► Watch (a revision) ──► whoever calls next()
+//!  apply ──batch──► Ring (bounded bytes) ──► Watch (a revision) ──► caller of next()
 //!                   revision signal ─ ─ ─ ─ ─► wakes it │
 //!  State's version chains ──────────────────────────────┘ older than the ring
 //! ```
 //!
-//! A watch is the next revision it wants, and nothing more: no queue, no task. It reads the ring that all watches share,
-//! and, where that begins too late, the history that the state keeps. When that is compacted too, the watch ends with
-//! [`WatchError::Compacted`]: a reader that is too slow is told, and never skips anything.
+//! A watch is only a cursor, the next revision to read; it has no queue and no task. It reads from the ring buffer
+//! shared by all watches, and falls back to the state's history for older revisions. If those are compacted, the watch
+//! fails with [`WatchError::Compacted`], so a slow reader gets an error and never skips a change.
 //!
-//! The ring is filled while there are watches, so that a member that nobody watches keeps no change twice.
+//! The ring is filled only while watches exist, so a member without watchers does not store changes twice.
 //!
-//! Apply feeds it on every member, leader or not, so a watch on a follower is complete too, only later.
+//! Apply feeds the ring on every member, so a watch on a follower is also complete, only delayed.
 
-mod feed;
-mod ring;
 #[cfg(test)]
 mod tests;
 
@@ -26,73 +24,64 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use xebec_kv::{Event, KeyRange, Revision};
 
-pub(crate) use feed::Feed;
-use feed::Signal;
-pub(crate) use ring::Batch;
-use ring::RingLookup;
+use crate::state::{AppliedState, RingLookup, Signal};
 
-use crate::raft::AppliedState;
+/// Maximum number of history revisions to scan before yielding to other tasks.
+const SCAN_LIMIT: usize = 256;
 
-/// Revisions of history looked at before others get their turn.
-const LOOK: usize = 256;
-
-/// How a watch is to be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WatchOptions {
-    /// Whether events carry the key as it was before.
+    /// Whether events include the key's previous value.
     pub previous: bool,
-    /// After such a time without a change, [`Watch::next`] answers with progress.
+    /// If set, [`Watch::next`] returns a progress notification after this long without a change.
     pub progress: Option<Duration>,
 }
 
-/// Changes of one revision, which is one transaction.
+/// The changes of one revision, that is, of one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchBatch {
-    /// All changes up to this revision have been handed out with this; never 0.
+    /// With this batch, all changes up to this revision have been delivered. Never 0.
     pub revision: Revision,
-    /// One for each changed key of the range, in key order. None: this is progress.
+    /// One event per changed key in the range, in key order. Empty for a progress notification.
     pub events: Vec<Event>,
 }
 
-/// Why a watch has ended.
+/// The reason a watch ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatchError {
-    /// What it wants next is forgotten. Read the keys anew, and watch from the revision after that of the read.
-    #[error(
-        "the changes from revision {requested} on are compacted; the oldest that are kept begin with {resume_from}"
-    )]
+    /// The next revision has been compacted. Read the keys again, and watch from the revision after that of the read.
+    #[error("required revision {requested} has been compacted; the oldest available revision is {resume_from}")]
     Compacted {
-        /// The revision that it would have gone on from.
+        /// The next revision that the watch needed.
         requested: Revision,
-        /// The oldest revision that a watch can begin with now.
+        /// The oldest revision from which a watch can start now.
         resume_from: Revision,
     },
-    /// The store has stopped.
     #[error("the store has stopped")]
     Stopped,
 }
 
-/// A reader of changes. Dropping it ends it.
+/// A cursor over the changes to a key range. Dropping it cancels the watch.
 pub struct Watch {
     applied_state: Arc<AppliedState>,
     range: KeyRange,
     options: WatchOptions,
-    /// Everything before was handed out.
+    /// The next revision to read; all earlier changes have been delivered.
     next: Revision,
     wake: watch::Receiver<Signal>,
 }
 
-/// What one look gave.
+/// The result of one bounded scan.
 enum ReadOutcome {
     Found(WatchBatch),
-    /// Not so far, and there is more to look at.
-    Further,
-    /// There is no more now.
-    Nothing,
+    /// No match yet, but more revisions remain to be scanned.
+    ScanMore,
+    /// The watch has caught up with the newest revision.
+    CaughtUp,
 }
 
 impl Watch {
-    /// Begins with the changes of revision `from`, past or future; 0: with what comes next.
+    /// Starts a watch at revision `from`, which may be in the past or the future. 0 starts at the next revision.
     pub(crate) fn new(
         applied_state: Arc<AppliedState>,
         range: KeyRange,
@@ -100,7 +89,7 @@ impl Watch {
         options: WatchOptions,
     ) -> Result<Watch, WatchError> {
         let wake = applied_state.feed().subscribe();
-        // Revision 1 is that of the empty store: nothing changed in it.
+        // Revision 1 is the empty store and has no changes.
         let next = if from == 0 { applied_state.feed().newest() + 1 } else { from.max(2) };
         let oldest = applied_state.image().state.compact_revision() + 1;
         if next < oldest {
@@ -109,86 +98,86 @@ impl Watch {
         Ok(Watch { applied_state, range, options, next, wake })
     }
 
-    /// The next changes, or progress; waits for them. Dropping the future loses nothing.
+    /// Waits for the next changes or a progress notification. Cancellation safe.
     pub async fn next(&mut self) -> Result<WatchBatch, WatchError> {
-        let patience = self.options.progress.map(|progress| Instant::now() + progress);
+        let deadline = self.options.progress.map(|progress| Instant::now() + progress);
         loop {
             let open = self.wake.borrow_and_update().open;
-            match self.look()? {
+            match self.scan()? {
                 ReadOutcome::Found(batch) => return Ok(batch),
-                ReadOutcome::Further => tokio::task::yield_now().await,
-                ReadOutcome::Nothing if !open => return Err(WatchError::Stopped),
-                ReadOutcome::Nothing if self.woken(patience).await? => {}
-                ReadOutcome::Nothing => return Ok(WatchBatch { revision: self.progress(), events: Vec::new() }),
+                ReadOutcome::ScanMore => tokio::task::yield_now().await,
+                ReadOutcome::CaughtUp if !open => return Err(WatchError::Stopped),
+                ReadOutcome::CaughtUp if self.wait_for_signal(deadline).await? => {}
+                ReadOutcome::CaughtUp => return Ok(WatchBatch { revision: self.progress(), events: Vec::new() }),
             }
         }
     }
 
-    /// The next changes, if there are any already.
+    /// Returns the next changes if any are available, without waiting.
     pub fn try_next(&mut self) -> Result<Option<WatchBatch>, WatchError> {
         loop {
-            match self.look()? {
+            match self.scan()? {
                 ReadOutcome::Found(batch) => return Ok(Some(batch)),
-                ReadOutcome::Further => {}
-                ReadOutcome::Nothing => return Ok(None),
+                ReadOutcome::ScanMore => {}
+                ReadOutcome::CaughtUp => return Ok(None),
             }
         }
     }
 
-    /// All changes up to this revision have been handed out; never 0.
+    /// Returns the revision up to which all changes have been delivered. Never 0.
     pub fn progress(&self) -> Revision {
         (self.next - 1).min(self.applied_state.feed().newest())
     }
 
-    /// Whether there is something new; false: patience has ended.
-    async fn woken(&mut self, patience: Option<Instant>) -> Result<bool, WatchError> {
-        let woken = match patience {
-            Some(patience) => match timeout_at(patience, self.wake.changed()).await {
-                Ok(woken) => woken,
+    /// Waits for the feed's signal. Returns `false` if the deadline passes first.
+    async fn wait_for_signal(&mut self, deadline: Option<Instant>) -> Result<bool, WatchError> {
+        let changed = match deadline {
+            Some(deadline) => match timeout_at(deadline, self.wake.changed()).await {
+                Ok(changed) => changed,
                 Err(_) => return Ok(false),
             },
             None => self.wake.changed().await,
         };
-        woken.map(|()| true).map_err(|_| WatchError::Stopped)
+        changed.map(|()| true).map_err(|_| WatchError::Stopped)
     }
 
-    fn look(&mut self) -> Result<ReadOutcome, WatchError> {
+    fn scan(&mut self) -> Result<ReadOutcome, WatchError> {
         match self.applied_state.feed().find(self.next, &self.range) {
             RingLookup::Batch(batch) => {
                 let events = batch.events.iter().filter(|event| self.range.contains(&event.key)).cloned().collect();
-                Ok(self.hand_out(batch.revision, events))
+                Ok(self.deliver(batch.revision, events))
             }
-            RingLookup::NoneBefore(next) if next == self.next => Ok(ReadOutcome::Nothing),
+            RingLookup::NoneBefore(next) if next == self.next => Ok(ReadOutcome::CaughtUp),
             RingLookup::NoneBefore(next) => {
                 self.next = next;
-                Ok(ReadOutcome::Further)
+                Ok(ReadOutcome::ScanMore)
             }
-            RingLookup::Later(first) => self.look_back(first),
+            RingLookup::StartsAt(first) => self.scan_history(first),
         }
     }
 
-    /// Looks into the state's history, up to where the ring begins.
-    fn look_back(&mut self, ring_begins: Revision) -> Result<ReadOutcome, WatchError> {
-        self.applied_state.feed().count_behind();
+    /// Scans the state's history, up to the first revision in the ring.
+    fn scan_history(&mut self, ring_start: Revision) -> Result<ReadOutcome, WatchError> {
+        self.applied_state.feed().count_history_read();
         let state = self.applied_state.image().state.clone();
         let requested = self.next;
         let compacted = |_| WatchError::Compacted { requested, resume_from: state.compact_revision() + 1 };
         let history = state.changes_after(requested - 1, self.range.clone()).map_err(compacted)?;
-        let mut looked = 0;
-        for (revision, events) in history.take_while(|(revision, _)| *revision < ring_begins).take(LOOK) {
+        let mut scanned = 0;
+        for (revision, events) in history.take_while(|(revision, _)| *revision < ring_start).take(SCAN_LIMIT) {
             if !events.is_empty() {
-                return Ok(self.hand_out(revision, events));
+                return Ok(self.deliver(revision, events));
             }
             self.next = revision + 1;
-            looked += 1;
+            scanned += 1;
         }
-        if looked < LOOK {
-            self.next = ring_begins;
+        if scanned < SCAN_LIMIT {
+            self.next = ring_start;
         }
-        Ok(ReadOutcome::Further)
+        Ok(ReadOutcome::ScanMore)
     }
 
-    fn hand_out(&mut self, revision: Revision, mut events: Vec<Event>) -> ReadOutcome {
+    fn deliver(&mut self, revision: Revision, mut events: Vec<Event>) -> ReadOutcome {
         if !self.options.previous {
             events.iter_mut().for_each(|event| event.previous = None);
         }

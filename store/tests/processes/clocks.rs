@@ -1,4 +1,4 @@
-//! Clocks that jump by hours: leases neither end early nor stay for ever, and nothing else notices.
+//! Wall-clock jumps of hours must not expire leases early, keep them from expiring, or affect anything else.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,49 +7,50 @@ use std::time::Duration;
 use super::cluster::{ALL, Cluster, ClusterOptions, until};
 use super::ledger::Ledger;
 use super::load::under_load;
-use super::turn;
+use super::scheduling;
 
 #[test]
-fn clocks_that_jump_end_no_lease_and_keep_none() {
-    let _turn = turn::shared();
-    let home = tempfile::tempdir().expect("there is room");
-    let clocks = [0, 1, 2].map(|at: usize| home.path().join(format!("clock-{at}")));
-    clocks.iter().for_each(|clock| set(clock, "+0"));
-    let variables = [0, 1, 2].map(|at: usize| fake(&clocks[at]));
+fn clock_jumps_do_not_affect_lease_expiry() {
+    let _turn = scheduling::shared();
+    let temp_dir = tempfile::tempdir().expect("create a temporary directory");
+    let clocks = [0, 1, 2].map(|at: usize| temp_dir.path().join(format!("clock-{at}")));
+    clocks.iter().for_each(|clock| set_clock_offset(clock, "+0"));
+    let variables = [0, 1, 2].map(|at: usize| faketime_env(&clocks[at]));
     let (cluster, ledger) =
         (Cluster::start(ClusterOptions { variables, ..ClusterOptions::default() }), Ledger::default());
     cluster.expect(cluster.leader(), &format!("lease 7 {}", Duration::from_secs(1800).as_millis()));
     cluster.expect(cluster.leader(), "put /long kept 7");
     under_load(&cluster, &ledger, || {
         for (n, jump) in ["+3600", "-7200", "+0"].into_iter().enumerate() {
-            // The leader's, then that of all.
-            set(&clocks[cluster.leader()], jump);
-            live_on(&cluster, &ledger, 100 + n);
-            clocks.iter().for_each(|clock| set(clock, jump));
-            live_on(&cluster, &ledger, 200 + n);
+            // Shift the leader's clock first, then all clocks.
+            set_clock_offset(&clocks[cluster.leader()], jump);
+            assert_leases_expire_on_time(&cluster, &ledger, 100 + n);
+            clocks.iter().for_each(|clock| set_clock_offset(clock, jump));
+            assert_leases_expire_on_time(&cluster, &ledger, 200 + n);
         }
     });
-    ledger.judge(&cluster);
+    ledger.verify(&cluster);
 }
 
-/// A short lease ends within seconds, the long one does not.
-fn live_on(cluster: &Cluster, ledger: &Ledger, lease: usize) {
+/// Asserts that a short lease expires within seconds and that the long lease does not.
+fn assert_leases_expire_on_time(cluster: &Cluster, ledger: &Ledger, lease: usize) {
     ledger.await_acks(20);
     let leader = cluster.leader();
     cluster.expect(leader, &format!("lease {lease} 500"));
     cluster.expect(leader, &format!("put /short x {lease}"));
-    until("a short lease ends", || cluster.expect(leader, "range /short").is_empty());
-    // Looks for expired leases have come and gone with it.
+    until("the short lease expires", || cluster.expect(leader, "range /short").is_empty());
+    // The short lease expired, so the expiry check has run since the jump.
     for at in ALL {
         cluster.expect(at, "barrier");
-        assert_eq!(cluster.expect(at, "range /long"), "/long=kept", "a clock that jumped has ended a lease");
+        assert_eq!(cluster.expect(at, "range /long"), "/long=kept", "a clock jump expired a lease");
     }
 }
 
-/// Debian's libfaketime tells a process another time of day, as a file says, and leaves its other clocks alone.
-fn fake(clock: &Path) -> Vec<(String, String)> {
+/// Returns environment variables for Debian's libfaketime, which shifts a process's wall clock by the offset in a file
+/// and leaves its other clocks unchanged.
+fn faketime_env(clock: &Path) -> Vec<(String, String)> {
     let variables = [
-        ("LD_PRELOAD", library().display().to_string()),
+        ("LD_PRELOAD", faketime_library().display().to_string()),
         ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
         ("FAKETIME_NO_CACHE", "1".to_owned()),
         ("DONT_FAKE_MONOTONIC", "1".to_owned()),
@@ -58,15 +59,17 @@ fn fake(clock: &Path) -> Vec<(String, String)> {
     variables.map(|(name, value)| (name.to_owned(), value)).to_vec()
 }
 
-fn library() -> PathBuf {
-    let files = Command::new("dpkg").args(["--listfiles", "libfaketime"]).output().expect("this is a Debian");
+fn faketime_library() -> PathBuf {
+    let files = Command::new("dpkg").args(["--listfiles", "libfaketime"]).output().expect("dpkg is available");
     let files = String::from_utf8_lossy(&files.stdout).into_owned();
     let found = files.lines().find(|line| line.ends_with("/libfaketimeMT.so.1"));
-    found.expect("this story needs Debian's package faketime (`cargo xtask setup`)").into()
+    found.expect("this test needs the Debian package faketime (`cargo xtask setup`)").into()
 }
 
-fn set(clock: &Path, jump: &str) {
-    // Never half a file: members read it at any moment.
-    let aside = clock.with_extension("new");
-    std::fs::write(&aside, jump).and_then(|()| std::fs::rename(&aside, clock)).expect("there is room");
+fn set_clock_offset(clock: &Path, jump: &str) {
+    // Replace the file atomically, because members may read it at any time.
+    let temp_path = clock.with_extension("new");
+    std::fs::write(&temp_path, jump)
+        .and_then(|()| std::fs::rename(&temp_path, clock))
+        .expect("write the clock offset file");
 }

@@ -1,4 +1,4 @@
-//! Three members, their directories, and what is done to them.
+//! Test harness: a cluster of three member processes and their directories.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,33 +12,32 @@ use xebec_test_support::wait;
 use super::certificates;
 use super::process::Process;
 
-/// Positions of the members; ids change when one is rebuilt.
+/// Indexes of the members. Unlike IDs, they do not change when a member is rebuilt.
 pub(crate) const ALL: [usize; 3] = [0, 1, 2];
-/// For what must come true.
-pub(crate) const SOON: Duration = Duration::from_secs(30);
+/// Timeout for conditions that must eventually hold.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a story wants different.
+/// Per-test overrides.
 #[derive(Default)]
 pub(crate) struct ClusterOptions {
-    /// Where the members' directories are, instead of under the story's own.
+    /// Directories of the members. Defaults to subdirectories of the test's temporary directory.
     pub(crate) dirs: Option<[PathBuf; 3]>,
-    /// Namespaces with the members' addresses, instead of loopback.
-    pub(crate) places: Option<[(String, SocketAddr); 3]>,
-    /// Variables for each member.
+    /// Network namespace and address of each member. Defaults to loopback.
+    pub(crate) namespaces: Option<[(String, SocketAddr); 3]>,
+    /// Environment variables for each member.
     pub(crate) variables: [Vec<(String, String)>; 3],
-    /// Bytes on the disk below which a member refuses to grow.
+    /// Free disk space in bytes below which a member refuses to grow.
     pub(crate) reserve: u64,
 }
 
-/// Three members.
 pub(crate) struct Cluster {
-    /// Goes with the story.
-    _home: TempDir,
-    seats: [Mutex<Seat>; 3],
+    /// Deleted when the test ends.
+    _temp_dir: TempDir,
+    slots: [Mutex<MemberSlot>; 3],
     last_id: AtomicU64,
 }
 
-struct Seat {
+struct MemberSlot {
     id: u64,
     dir: PathBuf,
     address: SocketAddr,
@@ -49,188 +48,203 @@ struct Seat {
 }
 
 /// Waits for a condition.
-pub(crate) fn until(what: &str, holds: impl FnMut() -> bool) {
-    assert!(wait::becomes_true(SOON, holds), "not within {SOON:?}: {what}");
+pub(crate) fn until(description: &str, condition: impl FnMut() -> bool) {
+    assert!(
+        wait::becomes_true(WAIT_TIMEOUT, condition),
+        "timed out after {WAIT_TIMEOUT:?} waiting until: {description}"
+    );
 }
 
 impl Cluster {
-    /// Starts three members and joins them.
-    pub(crate) fn start(wishes: ClusterOptions) -> Cluster {
-        let cluster = Cluster::prepare(wishes);
+    /// Starts three members and forms a cluster.
+    pub(crate) fn start(options: ClusterOptions) -> Cluster {
+        let cluster = Cluster::prepare(options);
         ALL.iter().for_each(|at| cluster.run(*at).expect("a fresh member starts"));
-        cluster.member(0).expect("it runs").expect("initialize");
+        cluster.member(0).expect("the first member is running").expect("initialize");
         cluster.leader();
         [1, 2].iter().for_each(|at| cluster.join(*at));
         cluster
     }
 
-    fn prepare(wishes: ClusterOptions) -> Cluster {
-        let home = tempfile::tempdir().expect("there is room");
-        certificates::write(home.path());
-        let [a, b, c] = wishes.variables;
+    fn prepare(options: ClusterOptions) -> Cluster {
+        let temp_dir = tempfile::tempdir().expect("create a temporary directory");
+        certificates::write(temp_dir.path());
+        let [a, b, c] = options.variables;
         let mut variables = [Some(a), Some(b), Some(c)];
-        let seat = |at: usize| {
-            let dir = wishes.dirs.as_ref().map_or_else(|| home.path().join(format!("m{at}")), |dirs| dirs[at].clone());
-            std::fs::create_dir_all(&dir).expect("there is room");
-            let (prefix, address) = match &wishes.places {
-                Some(places) => (["ip", "netns", "exec", &places[at].0].map(str::to_owned).to_vec(), places[at].1),
+        let slot = |at: usize| {
+            let dir =
+                options.dirs.as_ref().map_or_else(|| temp_dir.path().join(format!("m{at}")), |dirs| dirs[at].clone());
+            std::fs::create_dir_all(&dir).expect("create the member's directory");
+            let (prefix, address) = match &options.namespaces {
+                Some(namespaces) => {
+                    (["ip", "netns", "exec", &namespaces[at].0].map(str::to_owned).to_vec(), namespaces[at].1)
+                }
                 None => (Vec::new(), free_address()),
             };
-            let mut variables = variables[at].take().expect("each seat is taken once");
-            variables.push(("MEMBER_RESERVE".to_owned(), wishes.reserve.to_string()));
-            let variables = defaults(home.path(), variables);
-            Mutex::new(Seat { id: at as u64 + 1, dir, address, prefix, variables, has_history: false, process: None })
+            let mut variables = variables[at].take().expect("each member's variables are taken once");
+            variables.push(("MEMBER_RESERVE".to_owned(), options.reserve.to_string()));
+            let variables = with_default_variables(temp_dir.path(), variables);
+            Mutex::new(MemberSlot {
+                id: at as u64 + 1,
+                dir,
+                address,
+                prefix,
+                variables,
+                has_history: false,
+                process: None,
+            })
         };
-        let seats = ALL.map(seat);
-        Cluster { _home: home, seats, last_id: AtomicU64::new(3) }
+        let slots = ALL.map(slot);
+        Cluster { _temp_dir: temp_dir, slots, last_id: AtomicU64::new(3) }
     }
 
-    fn seat(&self, at: usize) -> MutexGuard<'_, Seat> {
-        self.seats[at].lock().unwrap_or_else(PoisonError::into_inner)
+    fn slot(&self, at: usize) -> MutexGuard<'_, MemberSlot> {
+        self.slots[at].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The member's process, if it runs.
+    /// Returns the member's process, if it is running.
     pub(crate) fn member(&self, at: usize) -> Option<Arc<Process>> {
-        self.seat(at).process.clone()
+        self.slot(at).process.clone()
     }
 
-    /// Asks a member that must run.
-    pub(crate) fn expect(&self, at: usize, question: &str) -> String {
-        self.member(at).expect("the member runs").expect(question)
+    /// Sends a command to a member, which must be running, and returns the response.
+    pub(crate) fn expect(&self, at: usize, command: &str) -> String {
+        self.member(at).expect("the member is running").expect(command)
     }
 
-    /// The store's directory.
+    /// Returns the member's store directory.
     pub(crate) fn dir(&self, at: usize) -> PathBuf {
-        self.seat(at).dir.join("store")
+        self.slot(at).dir.join("store")
     }
 
-    /// Starts a member on what its directory holds. An error is why it refuses.
+    /// Starts a member from the contents of its directory. The error is the reason it refused to start.
     pub(crate) fn run(&self, at: usize) -> Result<(), String> {
         let (prefix, variables) = {
-            let seat = self.seat(at);
-            (seat.prefix.clone(), seat.everything())
+            let slot = self.slot(at);
+            (slot.prefix.clone(), slot.all_variables())
         };
         let process = Process::start(&prefix, &variables)?;
-        let mut seat = self.seat(at);
-        seat.process = Some(Arc::new(process));
-        seat.has_history = true;
+        let mut slot = self.slot(at);
+        slot.process = Some(Arc::new(process));
+        slot.has_history = true;
         Ok(())
     }
 
-    /// SIGKILL; those who talk to it hear that it has died.
+    /// Kills the member with SIGKILL. Callers with a command in flight observe that it has died.
     pub(crate) fn kill(&self, at: usize) {
-        let process = self.seat(at).process.take();
-        process.expect("the member runs").kill();
+        let process = self.slot(at).process.take();
+        process.expect("the member is running").kill();
     }
 
-    /// Forgets a process that ended by itself, and says whether it has.
-    pub(crate) fn has_ended(&self, at: usize, within: Duration) -> bool {
+    /// Returns whether the member's process exits by itself within the given time, and if so forgets the process.
+    pub(crate) fn has_exited(&self, at: usize, timeout: Duration) -> bool {
         let process = self.member(at).expect("the member was started");
-        let ended = process.ended(within).is_some();
+        let ended = process.wait_for_exit(timeout).is_some();
         if ended {
-            self.seat(at).process = None;
+            self.slot(at).process = None;
         }
         ended
     }
 
-    /// Asks the leader to add a member that runs.
+    /// Adds a running member to the cluster through the leader.
     fn join(&self, at: usize) {
-        let question = {
-            let seat = self.seat(at);
-            format!("add {} {}", seat.id, seat.address)
+        let command = {
+            let slot = self.slot(at);
+            format!("add {} {}", slot.id, slot.address)
         };
-        self.ask_leader(&question);
+        self.send_to_leader(&command);
     }
 
-    /// Removes a member that does not run, empties its directory and brings it back under a new id.
+    /// Removes a stopped member from the cluster, wipes its directory, and rejoins it under a new ID.
     pub(crate) fn rebuild(&self, at: usize) {
-        let id = self.seat(at).id;
-        self.ask_leader(&format!("remove {id}"));
-        std::fs::remove_dir_all(self.dir(at)).expect("it is ours");
+        let id = self.slot(at).id;
+        self.send_to_leader(&format!("remove {id}"));
+        std::fs::remove_dir_all(self.dir(at)).expect("remove the member's directory");
         {
-            let mut seat = self.seat(at);
-            seat.id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-            seat.has_history = false;
+            let mut slot = self.slot(at);
+            slot.id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+            slot.has_history = false;
         }
         self.run(at).expect("a fresh member starts");
         self.join(at);
     }
 
-    /// Exchanges the directories of two members that do not run.
-    pub(crate) fn swap_dirs(&self, one: usize, other: usize) {
-        let (mut one, mut other) = (self.seat(one), self.seat(other));
-        std::mem::swap(&mut one.dir, &mut other.dir);
+    /// Swaps the directories of two stopped members.
+    pub(crate) fn swap_dirs(&self, first: usize, second: usize) {
+        let (mut first, mut second) = (self.slot(first), self.slot(second));
+        std::mem::swap(&mut first.dir, &mut second.dir);
     }
 
-    /// Until it is done: the leader may change, or wait for the member.
-    fn ask_leader(&self, question: &str) {
-        until(question, || {
+    /// Retries a command until it succeeds, because the leader may change or may be waiting for the member.
+    fn send_to_leader(&self, command: &str) {
+        until(command, || {
             let leader = self.member(self.leader());
-            leader.and_then(|leader| leader.ask(question)).is_some_and(|answer| answer.starts_with("ok"))
+            leader.and_then(|leader| leader.send_command(command)).is_some_and(|answer| answer.starts_with("ok"))
         });
     }
 
-    /// The position of the leader, once one says so.
+    /// Waits until a member reports that it is the leader, and returns its index.
     pub(crate) fn leader(&self) -> usize {
-        let leads = |at: &usize| self.says(*at, "leads").is_some_and(|answer| answer == "ok true");
+        let is_leader = |at: &usize| self.try_command(*at, "leads").is_some_and(|answer| answer == "ok true");
         let mut leader = None;
-        until("somebody leads", || {
-            leader = ALL.into_iter().find(|at| leads(at));
+        until("a leader is elected", || {
+            leader = ALL.into_iter().find(|at| is_leader(at));
             leader.is_some()
         });
-        leader.expect("it was found")
+        leader.expect("a leader was found")
     }
 
-    /// What a member says, if it runs.
-    pub(crate) fn says(&self, at: usize, question: &str) -> Option<String> {
-        self.member(at)?.ask(question)
+    /// Sends a command and returns the response, if the member is running.
+    pub(crate) fn try_command(&self, at: usize, command: &str) -> Option<String> {
+        self.member(at)?.send_command(command)
     }
 
-    /// The highest term that anybody knows.
+    /// Returns the highest term known to any member.
     pub(crate) fn term(&self) -> u64 {
-        let term = |at: usize| self.says(at, "term")?.strip_prefix("ok ")?.parse::<u64>().ok();
-        ALL.into_iter().filter_map(term).max().expect("somebody runs")
+        let term = |at: usize| self.try_command(at, "term")?.strip_prefix("ok ")?.parse::<u64>().ok();
+        ALL.into_iter().filter_map(term).max().expect("at least one member is running")
     }
 
-    /// Waits until all members stand at the same entry, with the same revision and the same hash of their states.
+    /// Waits until all members have the same log position, revision and state hash.
     pub(crate) fn settle(&self) {
-        wait::until("the members to reach the same state", SOON, || {
-            let places = ALL.map(|at| self.says(at, "place"));
-            let agree = places.iter().all(|place| place.is_some() && *place == places[0]);
-            if agree { Ok(()) } else { Err(wait::reason(format!("{places:?}"))) }
+        wait::until("the members to reach the same state", WAIT_TIMEOUT, || {
+            let positions = ALL.map(|at| self.try_command(at, "place"));
+            let agree = positions.iter().all(|place| place.is_some() && *place == positions[0]);
+            if agree { Ok(()) } else { Err(wait::reason(format!("{positions:?}"))) }
         })
         .unwrap_or_else(|error| panic!("{error:#}"));
     }
 }
 
-impl Seat {
-    fn everything(&self) -> Vec<(String, String)> {
-        let own = [
+impl MemberSlot {
+    fn all_variables(&self) -> Vec<(String, String)> {
+        let member_variables = [
             ("MEMBER_DIR", self.dir.display().to_string()),
             ("MEMBER_ID", self.id.to_string()),
             ("MEMBER_ADDRESS", self.address.to_string()),
             ("MEMBER_HISTORY", u8::from(self.has_history).to_string()),
         ];
-        let own = own.map(|(name, value)| (name.to_owned(), value));
-        self.variables.iter().cloned().chain(own).collect()
+        let member_variables = member_variables.map(|(name, value)| (name.to_owned(), value));
+        self.variables.iter().cloned().chain(member_variables).collect()
     }
 }
 
-/// Small bounds, so that segments, snapshots and compaction come to pass; what the story wants comes last and counts.
-fn defaults(home: &Path, wanted: Vec<(String, String)>) -> Vec<(String, String)> {
-    let certificates = home.display().to_string();
-    let usual = [
+/// Returns small limits that trigger segment rollover, snapshots and compaction. The test's own variables come last and
+/// take precedence.
+fn with_default_variables(temp_dir: &Path, overrides: Vec<(String, String)>) -> Vec<(String, String)> {
+    let certificates = temp_dir.display().to_string();
+    let defaults = [
         ("MEMBER_CERTIFICATES", &*certificates),
         ("MEMBER_SEGMENT", "65536"),
         ("MEMBER_SNAPSHOT_ENTRIES", "300"),
         ("MEMBER_HISTORY_REVISIONS", "5000"),
         ("MEMBER_HISTORY_SECONDS", "300"),
     ];
-    let usual = usual.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    usual.into_iter().chain(wanted).collect()
+    let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    defaults.into_iter().chain(overrides).collect()
 }
 
 fn free_address() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
-    listener.local_addr().expect("it is bound")
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a free port");
+    listener.local_addr().expect("the listener is bound")
 }

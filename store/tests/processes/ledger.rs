@@ -1,4 +1,4 @@
-//! What was acknowledged, and the judgement at the end of each story.
+//! Records acknowledged writes, and verifies them at the end of each test.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -7,30 +7,30 @@ use std::time::{Duration, Instant};
 
 use super::cluster::{ALL, Cluster, until};
 
-/// Writers, one preferring each member.
+/// Number of writers: one per member.
 pub(crate) const WRITERS: usize = 3;
 
-/// What was promised.
+/// The writes and revisions that the cluster has acknowledged.
 pub(crate) struct Ledger {
-    writers: [Mutex<Account>; WRITERS],
-    /// The highest revision that anybody was told of.
-    highest: AtomicU64,
+    writers: [Mutex<WriterRecord>; WRITERS],
+    /// The highest revision returned to any client.
+    highest_revision: AtomicU64,
     acks: AtomicU64,
-    /// Acknowledgements count as such.
-    counting: AtomicBool,
-    pace: Mutex<Pace>,
+    /// Whether acknowledgements are currently recorded.
+    recording: AtomicBool,
+    gaps: Mutex<AckGaps>,
 }
 
-/// One writer's.
+/// The writes of one writer.
 #[derive(Default)]
-struct Account {
-    /// Numbers given out.
+struct WriterRecord {
+    /// Number of writes attempted, which is also the last sequence number.
     attempted: u64,
     acknowledged: Vec<u64>,
 }
 
-/// When acknowledgements came.
-struct Pace {
+/// Tracks the gaps between acknowledgements.
+struct AckGaps {
     last: Instant,
     longest: Duration,
 }
@@ -43,107 +43,114 @@ impl Default for Ledger {
     fn default() -> Ledger {
         Ledger {
             writers: Default::default(),
-            highest: AtomicU64::new(0),
+            highest_revision: AtomicU64::new(0),
             acks: AtomicU64::new(0),
-            counting: AtomicBool::new(true),
-            pace: Mutex::new(Pace { last: Instant::now(), longest: Duration::ZERO }),
+            recording: AtomicBool::new(true),
+            gaps: Mutex::new(AckGaps { last: Instant::now(), longest: Duration::ZERO }),
         }
     }
 }
 
 impl Ledger {
-    /// The number of the writer's next write.
+    /// Returns the sequence number of the writer's next write.
     pub(crate) fn attempt(&self, writer: usize) -> u64 {
-        let mut account = lock(&self.writers[writer]);
-        account.attempted += 1;
-        account.attempted
+        let mut record = lock(&self.writers[writer]);
+        record.attempted += 1;
+        record.attempted
     }
 
-    /// A write was acknowledged.
+    /// Records an acknowledged write.
     pub(crate) fn acknowledged(&self, writer: usize, n: u64, revision: u64) {
-        if !self.counting.load(Ordering::SeqCst) {
+        if !self.recording.load(Ordering::SeqCst) {
             return;
         }
         lock(&self.writers[writer]).acknowledged.push(n);
-        self.seen(revision);
+        self.observe_revision(revision);
         self.acks.fetch_add(1, Ordering::SeqCst);
-        let mut pace = lock(&self.pace);
-        pace.longest = pace.longest.max(pace.last.elapsed());
-        pace.last = Instant::now();
+        let mut gaps = lock(&self.gaps);
+        gaps.longest = gaps.longest.max(gaps.last.elapsed());
+        gaps.last = Instant::now();
     }
 
-    /// Somebody was told of a revision; nobody may be told of a lower one in an answer to a later question.
-    pub(crate) fn seen(&self, revision: u64) {
-        self.highest.fetch_max(revision, Ordering::SeqCst);
+    /// Records a revision returned to a client. No later request may return a lower one.
+    pub(crate) fn observe_revision(&self, revision: u64) {
+        self.highest_revision.fetch_max(revision, Ordering::SeqCst);
     }
 
-    /// The highest revision told so far.
-    pub(crate) fn highest(&self) -> u64 {
-        self.highest.load(Ordering::SeqCst)
+    /// Returns the highest revision returned to any client so far.
+    pub(crate) fn highest_revision(&self) -> u64 {
+        self.highest_revision.load(Ordering::SeqCst)
     }
 
-    /// From now on acknowledgements promise nothing, or something again: around a power cut, nobody can tell whether an
-    /// answer came before it.
-    pub(crate) fn count(&self, counting: bool) {
-        self.counting.store(counting, Ordering::SeqCst);
+    /// Turns the recording of acknowledgements on or off. Around a power cut, it is unknown whether a response was sent
+    /// before the cut.
+    pub(crate) fn set_recording(&self, recording: bool) {
+        self.recording.store(recording, Ordering::SeqCst);
     }
 
-    /// How many writes were acknowledged.
+    /// Returns the number of acknowledged writes.
     pub(crate) fn acks(&self) -> u64 {
         self.acks.load(Ordering::SeqCst)
     }
 
-    /// Waits for so many more acknowledgements, each of which must come soon.
+    /// Waits for `more` further acknowledgements, with a timeout for each.
     pub(crate) fn await_acks(&self, more: u64) {
         let goal = self.acks() + more;
         while self.acks() < goal {
             let before = self.acks();
-            until("writes go on", || self.acks() > before);
+            until("another write is acknowledged", || self.acks() > before);
         }
     }
 
-    /// Begins to measure how long nobody gets an acknowledgement.
-    pub(crate) fn begin_pause(&self) {
-        *lock(&self.pace) = Pace { last: Instant::now(), longest: Duration::ZERO };
+    /// Starts measuring the longest gap between acknowledgements.
+    pub(crate) fn start_measuring_pauses(&self) {
+        *lock(&self.gaps) = AckGaps { last: Instant::now(), longest: Duration::ZERO };
     }
 
-    /// The longest time without one since then.
+    /// Returns the longest gap between acknowledgements since `start_measuring_pauses`.
     pub(crate) fn longest_pause(&self) -> Duration {
-        let pace = lock(&self.pace);
-        pace.longest.max(pace.last.elapsed())
+        let gaps = lock(&self.gaps);
+        gaps.longest.max(gaps.last.elapsed())
     }
 
-    /// On every member: all that was acknowledged is there, nothing that was never written is, no register went back, and
-    /// all states are the same.
-    pub(crate) fn judge(&self, cluster: &Cluster) {
+    /// Asserts on every member that all acknowledged writes exist, no unattempted write exists, no writer's last-write
+    /// key went backwards, and all states are equal.
+    pub(crate) fn verify(&self, cluster: &Cluster) {
         cluster.leader();
-        ALL.iter().for_each(|at| until("a member reads", || answers(cluster, *at)));
+        ALL.iter().for_each(|at| until("the member serves reads", || serves_reads(cluster, *at)));
         cluster.settle();
         for at in ALL {
-            let revision: u64 = cluster.expect(at, "barrier").parse().expect("a revision");
-            assert!(revision >= self.highest(), "member {at} is at {revision}, but {} was told", self.highest());
-            (0..WRITERS).for_each(|writer| self.judge_writer(cluster, at, writer));
+            let revision: u64 = cluster.expect(at, "barrier").parse().expect("the member replies with a revision");
+            assert!(
+                revision >= self.highest_revision(),
+                "member {at} is at revision {revision}, but a client has seen {}",
+                self.highest_revision()
+            );
+            (0..WRITERS).for_each(|writer| self.verify_writer(cluster, at, writer));
         }
         println!("{} acknowledged writes are on all members", self.acks());
     }
 
-    fn judge_writer(&self, cluster: &Cluster, at: usize, writer: usize) {
-        let account = lock(&self.writers[writer]);
+    fn verify_writer(&self, cluster: &Cluster, at: usize, writer: usize) {
+        let record = lock(&self.writers[writer]);
         let found = pairs(&cluster.expect(at, &format!("range /w/{writer}/")));
-        for n in &account.acknowledged {
+        for n in &record.acknowledged {
             let value = found.get(&format!("/w/{writer}/{n}"));
             assert_eq!(value, Some(n), "write {n} of writer {writer} was acknowledged, and is lost on member {at}");
         }
-        assert!(found.values().all(|n| *n <= account.attempted), "member {at} holds what nobody wrote");
+        assert!(
+            found.values().all(|n| *n <= record.attempted),
+            "member {at} contains a write that was never attempted"
+        );
         let last = pairs(&cluster.expect(at, &format!("range /last/{writer}"))).into_values().next();
-        let acknowledged = account.acknowledged.last().copied();
+        let acknowledged = record.acknowledged.last().copied();
         assert!(last >= acknowledged, "member {at}: the last write is {last:?}, but {acknowledged:?} was acknowledged");
-        assert_eq!(last, found.values().max().copied(), "member {at}: half a transaction is there");
+        assert_eq!(last, found.values().max().copied(), "member {at}: a transaction was applied partially");
     }
 }
 
-fn answers(cluster: &Cluster, at: usize) -> bool {
-    cluster.says(at, "barrier").is_some_and(|answer| answer.starts_with("ok"))
+fn serves_reads(cluster: &Cluster, at: usize) -> bool {
+    cluster.try_command(at, "barrier").is_some_and(|answer| answer.starts_with("ok"))
 }
 
 fn pairs(text: &str) -> BTreeMap<String, u64> {

@@ -1,4 +1,4 @@
-//! Clients: one writer and one reader for each member, for as long as a story lasts.
+//! Background clients that write to and read from every member for the duration of a scenario.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -6,20 +6,20 @@ use std::time::Duration;
 use super::cluster::{ALL, Cluster};
 use super::ledger::{Ledger, WRITERS};
 
-/// Before a question is asked of a member that is away, or again.
-const BREATH: Duration = Duration::from_millis(5);
+/// Delay between reads, and before retrying a member that is down or failed a write.
+const REQUEST_DELAY: Duration = Duration::from_millis(5);
 
-/// Ends the clients, however the story ends.
-struct Stop<'a>(&'a AtomicBool);
+/// Stops the clients when dropped, even if the scenario panics.
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Stop<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::SeqCst);
     }
 }
 
-/// Plays a story while clients write and read.
-pub(crate) fn under_load(cluster: &Cluster, ledger: &Ledger, story: impl FnOnce()) {
+/// Runs a scenario while clients write and read.
+pub(crate) fn under_load(cluster: &Cluster, ledger: &Ledger, scenario: impl FnOnce()) {
     let stop = AtomicBool::new(false);
     let writing = |writer: usize| {
         while !stop.load(Ordering::SeqCst) {
@@ -39,35 +39,35 @@ pub(crate) fn under_load(cluster: &Cluster, ledger: &Ledger, story: impl FnOnce(
             }))
         });
         scope.spawn(reading);
-        let _stop = Stop(&stop);
-        story();
+        let _stop = StopOnDrop(&stop);
+        scenario();
     });
 }
 
-/// One write through the writer's own member. Whatever is no acknowledgement may have happened or not.
+/// Performs one write through the writer's member. A write that is not acknowledged may or may not have been applied.
 fn write(cluster: &Cluster, ledger: &Ledger, writer: usize) {
-    let Some(member) = cluster.member(writer) else { return std::thread::sleep(BREATH) };
-    let (n, before) = (ledger.attempt(writer), ledger.highest());
-    let answer = member.ask(&format!("write {writer} {n}"));
+    let Some(member) = cluster.member(writer) else { return std::thread::sleep(REQUEST_DELAY) };
+    let (n, before) = (ledger.attempt(writer), ledger.highest_revision());
+    let answer = member.send_command(&format!("write {writer} {n}"));
     match answer.as_deref().and_then(|answer| answer.strip_prefix("ok ")) {
         Some(revision) => {
-            let revision = revision.parse().expect("a revision");
-            assert!(revision > before, "a write got revision {revision} after somebody was told of {before}");
+            let revision = revision.parse().expect("the member replies with a revision");
+            assert!(revision > before, "a write got revision {revision} after a client had seen {before}");
             ledger.acknowledged(writer, n, revision);
         }
-        None => std::thread::sleep(BREATH),
+        None => std::thread::sleep(REQUEST_DELAY),
     }
 }
 
-/// One fresh read: it sees all that anybody was told of before.
+/// Performs one linearizable read, which must reflect every revision previously returned to any client.
 fn read(cluster: &Cluster, ledger: &Ledger, at: usize) {
-    std::thread::sleep(BREATH);
+    std::thread::sleep(REQUEST_DELAY);
     let Some(member) = cluster.member(at) else { return };
-    let before = ledger.highest();
-    let answer = member.ask("barrier");
+    let before = ledger.highest_revision();
+    let answer = member.send_command("barrier");
     if let Some(revision) = answer.as_deref().and_then(|answer| answer.strip_prefix("ok ")) {
-        let revision = revision.parse().expect("a revision");
-        assert!(revision >= before, "member {at} read revision {revision} after somebody was told of {before}");
-        ledger.seen(revision);
+        let revision = revision.parse().expect("the member replies with a revision");
+        assert!(revision >= before, "member {at} read revision {revision} after a client had seen {before}");
+        ledger.observe_revision(revision);
     }
 }

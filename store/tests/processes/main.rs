@@ -1,38 +1,38 @@
-//! Three real processes and what may happen to them, one story a file. Each story writes and reads through all members
-//! meanwhile, and ends with the same judgement (`ledger.rs`): nothing acknowledged is lost, revisions never go back, and all
-//! members hold the same state.
+//! Fault injection tests on three real member processes, one scenario per file. Each scenario writes and reads through
+//! all members and ends with the same check (`ledger.rs`): no acknowledged write is lost, revisions never go backwards,
+//! and all members have the same state.
 //!
-//! This test binary is also the member: the parent starts itself again with `member` as the only test (`process.rs`). Some
-//! stories need root, and say so. Three are longer with `CI=true`, and as long as `XEBEC_KILLS`,
-//! `XEBEC_POWER_CUTS` and `XEBEC_OVERWRITES` say.
+//! This test binary is also the member binary: the parent re-executes itself with only the `member` test selected
+//! (`process.rs`). Some scenarios need root and report that when they fail. Three run longer with `CI=true`;
+//! `XEBEC_KILLS`, `XEBEC_POWER_CUTS` and `XEBEC_OVERWRITES` set their length.
 #![expect(clippy::disallowed_methods, reason = "real processes take real time")]
-#![expect(clippy::print_stdout, reason = "stories tell what they measured")]
+#![expect(clippy::print_stdout, reason = "the tests print their measurements")]
 
-mod bounded;
 mod certificates;
 mod clocks;
 mod cluster;
-mod damage;
-mod frozen;
+mod corruption;
+mod disk_usage;
+mod frozen_leader;
 mod full_disk;
 mod handover;
 mod kills;
 mod ledger;
 mod load;
-mod loss;
 mod machine;
 mod member;
-mod one_way;
+mod packet_loss;
+mod partitions;
 mod power_cuts;
 mod process;
+mod scheduling;
 mod slow_disk;
 mod snapshots;
-mod turn;
 mod wrong_disk;
 
-/// Not a test: what the other processes run.
+/// Not a test: the entry point of the member processes.
 #[test]
-#[ignore = "run by the stories as a process of its own"]
+#[ignore = "run by the other tests as a child process"]
 fn member() {
     member::run();
 }

@@ -1,4 +1,4 @@
-//! The parent's side of a member's process.
+//! The parent's handle to a member process.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -11,20 +11,20 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use xebec_test_support::wait;
 
-use super::member::MARK;
+use super::member::RESPONSE_PREFIX;
 
-/// A member answers within its own patience, and a little.
-const LONGEST: Duration = Duration::from_secs(60);
+/// Timeout for a response: the member's own timeout plus a margin.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Questions without an answer yet; `None`: there will be none.
+/// Commands that await a response, by ID. `None` once the process has exited.
 type PendingReplies = Arc<Mutex<Option<HashMap<u64, mpsc::Sender<String>>>>>;
 
-/// A member that runs.
+/// A running member process.
 pub(crate) struct Process {
     child: Mutex<Child>,
     input: Mutex<ChildStdin>,
     waiting: PendingReplies,
-    asked: AtomicU64,
+    next_id: AtomicU64,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -32,78 +32,79 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Process {
-    /// Starts this binary as a member, through `prefix` (say, in a namespace). An error is why the store did not open.
+    /// Starts this binary as a member, wrapped in the `prefix` command (for example, to enter a namespace). The error
+    /// is the reason the store did not open.
     pub(crate) fn start(prefix: &[String], variables: &[(String, String)]) -> Result<Process, String> {
-        let ourselves = std::env::current_exe().expect("we run from a file");
-        let mut words = prefix.iter().map(Into::into).chain([ourselves.into_os_string()]);
-        let mut child = Command::new(words.next().expect("there is a program"))
+        let test_binary = std::env::current_exe().expect("find the test binary");
+        let mut words = prefix.iter().map(Into::into).chain([test_binary.into_os_string()]);
+        let mut child = Command::new(words.next().expect("the command line is not empty"))
             .args(words)
             .args(["--exact", "member", "--ignored", "--nocapture"])
             .envs(variables.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("a process can be started");
-        let input = Mutex::new(child.stdin.take().expect("it is piped"));
-        let output = child.stdout.take().expect("it is piped");
+            .expect("spawn the member process");
+        let input = Mutex::new(child.stdin.take().expect("stdin is piped"));
+        let output = child.stdout.take().expect("stdout is piped");
         let (opened, opening) = mpsc::channel();
         let waiting: PendingReplies = Arc::new(Mutex::new(Some(HashMap::from([(0, opened)]))));
-        let hears = waiting.clone();
-        std::thread::spawn(move || hear(output, &hears));
-        let process = Process { child: Mutex::new(child), input, waiting, asked: AtomicU64::new(1) };
-        match opening.recv_timeout(LONGEST) {
+        let pending = waiting.clone();
+        std::thread::spawn(move || dispatch_responses(output, &pending));
+        let process = Process { child: Mutex::new(child), input, waiting, next_id: AtomicU64::new(1) };
+        match opening.recv_timeout(RESPONSE_TIMEOUT) {
             Ok(answer) if answer == "ok" => Ok(process),
-            Ok(refused) => Err(refused),
-            Err(_) => Err("it died".to_owned()),
+            Ok(error) => Err(error),
+            Err(_) => Err("the process died".to_owned()),
         }
     }
 
-    /// The answer, `ok …` or `error …`; `None`: the process has died.
-    pub(crate) fn ask(&self, question: &str) -> Option<String> {
-        let id = self.asked.fetch_add(1, Ordering::Relaxed);
-        let (said, answer) = mpsc::channel();
-        lock(&self.waiting).as_mut()?.insert(id, said);
-        writeln!(lock(&self.input), "{id} {question}").ok()?;
-        match answer.recv_timeout(LONGEST) {
+    /// Sends a command and returns the response, `ok …` or `error …`. Returns `None` if the process has died.
+    pub(crate) fn send_command(&self, command: &str) -> Option<String> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let (sender, answer) = mpsc::channel();
+        lock(&self.waiting).as_mut()?.insert(id, sender);
+        writeln!(lock(&self.input), "{id} {command}").ok()?;
+        match answer.recv_timeout(RESPONSE_TIMEOUT) {
             Ok(answer) => Some(answer),
             Err(mpsc::RecvTimeoutError::Disconnected) => None,
-            Err(mpsc::RecvTimeoutError::Timeout) => panic!("no answer to {question}"),
+            Err(mpsc::RecvTimeoutError::Timeout) => panic!("no response to {command}"),
         }
     }
 
-    /// What follows `ok`, which must be the answer.
-    pub(crate) fn expect(&self, question: &str) -> String {
-        let answer = self.ask(question).unwrap_or_else(|| panic!("{question}: the member has died"));
-        let text = answer.strip_prefix("ok").unwrap_or_else(|| panic!("{question}: {answer}"));
+    /// Sends a command that must succeed, and returns the text after `ok`.
+    pub(crate) fn expect(&self, command: &str) -> String {
+        let answer = self.send_command(command).unwrap_or_else(|| panic!("{command}: the member has died"));
+        let text = answer.strip_prefix("ok").unwrap_or_else(|| panic!("{command}: {answer}"));
         text.trim_start().to_owned()
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) fn kill(&self) {
         let mut child = lock(&self.child);
-        child.kill().expect("SIGKILL is not refused");
-        child.wait().expect("it is our child");
+        child.kill().expect("send SIGKILL");
+        child.wait().expect("wait for the child process");
     }
 
-    /// SIGSTOP: it does nothing, and its connections stay.
+    /// Sends SIGSTOP. The process stops running, but its connections stay open.
     pub(crate) fn freeze(&self) {
         self.signal(Signal::SIGSTOP);
     }
 
-    /// SIGCONT: it goes on as if no time had passed.
+    /// Sends SIGCONT. The process resumes, unaware that time has passed.
     pub(crate) fn thaw(&self) {
         self.signal(Signal::SIGCONT);
     }
 
     fn signal(&self, signal: Signal) {
-        let id = i32::try_from(lock(&self.child).id()).expect("process ids are small");
-        kill(Pid::from_raw(id), signal).expect("it is our child");
+        let id = i32::try_from(lock(&self.child).id()).expect("a process ID fits in i32");
+        kill(Pid::from_raw(id), signal).expect("signal the child process");
     }
 
-    /// Waits until it has ended by itself.
-    pub(crate) fn ended(&self, within: Duration) -> Option<ExitStatus> {
-        let status = || lock(&self.child).try_wait().expect("it is our child");
-        if wait::becomes_true(within, || status().is_some()) { status() } else { None }
+    /// Waits for the process to exit by itself. Returns `None` on timeout.
+    pub(crate) fn wait_for_exit(&self, timeout: Duration) -> Option<ExitStatus> {
+        let status = || lock(&self.child).try_wait().expect("poll the child process");
+        if wait::becomes_true(timeout, || status().is_some()) { status() } else { None }
     }
 }
 
@@ -113,14 +114,16 @@ impl Drop for Process {
     }
 }
 
-/// Hands answers to those who wait, until the process ends.
-fn hear(output: ChildStdout, waiting: &PendingReplies) {
+/// Routes responses to the waiting callers until the process exits.
+fn dispatch_responses(output: ChildStdout, waiting: &PendingReplies) {
     let lines = BufReader::new(output).lines().map_while(Result::ok);
-    for answer in lines.filter_map(|line| line.split_once(MARK).map(|(_, answer)| answer.to_owned())) {
-        let (id, text) = answer.split_once(' ').expect("answers are numbered");
-        let waits = lock(waiting).as_mut().and_then(|waiting| waiting.remove(&id.parse().expect("by numbers")));
-        // Whoever asked may have given up.
-        waits.into_iter().for_each(|waits| drop(waits.send(text.to_owned())));
+    for answer in lines.filter_map(|line| line.split_once(RESPONSE_PREFIX).map(|(_, answer)| answer.to_owned())) {
+        let (id, text) = answer.split_once(' ').expect("responses start with an ID");
+        let sender = lock(waiting)
+            .as_mut()
+            .and_then(|waiting| waiting.remove(&id.parse().expect("the response ID is a number")));
+        // The caller may have stopped waiting.
+        sender.into_iter().for_each(|sender| drop(sender.send(text.to_owned())));
     }
     *lock(waiting) = None;
 }

@@ -1,45 +1,45 @@
-//! Disks that take long to sync, and one that fails to.
+//! Slow and failing disk syncs.
 
 use std::time::Duration;
 
 use super::cluster::{Cluster, ClusterOptions};
 use super::ledger::Ledger;
 use super::load::under_load;
-use super::turn;
+use super::scheduling;
 
-/// How long a disk is slow.
-const SPELL: Duration = Duration::from_secs(4);
+/// Duration of each period of slow syncs.
+const SLOW_PERIOD: Duration = Duration::from_secs(4);
 
 #[test]
-fn slow_syncs_depose_nobody_and_a_failed_one_ends_the_process() {
-    let _turn = turn::alone();
+fn slow_syncs_cause_no_election_storm_and_a_failed_sync_exits_the_process() {
+    let _turn = scheduling::exclusive();
     let (cluster, ledger) = (Cluster::start(ClusterOptions::default()), Ledger::default());
     under_load(&cluster, &ledger, || {
         ledger.await_acks(20);
         let leader = cluster.leader();
-        for (who, at) in [("the leader", leader), ("a follower", (leader + 1) % 3)] {
-            let (acks, changes) = spell(&cluster, &ledger, at);
-            println!("{who} syncs in 200 ms: {acks} writes in {} s, {changes} changes of leader", SPELL.as_secs());
-            assert!(changes <= 1, "an election storm: {changes} changes of leader");
-            assert!(acks > 0, "writes go on");
+        for (role, at) in [("the leader", leader), ("a follower", (leader + 1) % 3)] {
+            let (acks, changes) = measure_with_slow_disk(&cluster, &ledger, at);
+            println!("200 ms syncs on {role}: {acks} writes in {} s, {changes} leader changes", SLOW_PERIOD.as_secs());
+            assert!(changes <= 1, "election storm: {changes} leader changes");
+            assert!(acks > 0, "writes continue");
         }
         let leader = cluster.leader();
         cluster.expect(leader, "fault sync eio 1");
-        assert!(cluster.has_ended(leader, Duration::from_secs(5)), "a member whose disk failed goes on");
+        assert!(cluster.has_exited(leader, Duration::from_secs(5)), "the member kept running after its disk failed");
         ledger.await_acks(20);
-        cluster.run(leader).expect("its disk is well again");
+        cluster.run(leader).expect("the member restarts with a healthy disk");
         ledger.await_acks(20);
     });
-    ledger.judge(&cluster);
+    ledger.verify(&cluster);
 }
 
-/// Acknowledgements and changes of leader while a member's disk is slow.
-fn spell(cluster: &Cluster, ledger: &Ledger, at: usize) -> (u64, u64) {
+/// Slows down a member's disk for a while, and returns the number of acknowledgements and leader changes in that time.
+fn measure_with_slow_disk(cluster: &Cluster, ledger: &Ledger, at: usize) -> (u64, u64) {
     let (acks, term) = (ledger.acks(), cluster.term());
     cluster.expect(at, "fault sync slow 200");
-    std::thread::sleep(SPELL);
-    let told = (ledger.acks() - acks, cluster.term() - term);
+    std::thread::sleep(SLOW_PERIOD);
+    let counts = (ledger.acks() - acks, cluster.term() - term);
     cluster.expect(at, "fault none none 0");
     ledger.await_acks(20);
-    told
+    counts
 }

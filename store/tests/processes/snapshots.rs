@@ -1,4 +1,4 @@
-//! A member that needs the whole state: it comes in chunks, while the others go on writing, and counts only when all of it is there.
+//! Snapshot transfer to a new member: it is sent in chunks while writes continue, and is installed only when complete.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,65 +6,70 @@ use std::time::Duration;
 use super::cluster::{Cluster, ClusterOptions, until};
 use super::ledger::Ledger;
 use super::load::under_load;
-use super::turn;
+use super::scheduling;
 
-/// Who needs it.
-const NEWCOMER: usize = 2;
-/// Large enough to be under way for a while.
-const VALUES: usize = 200;
-const VALUE: usize = 250_000;
-/// A snapshot stops no write; the machine does, for a moment.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The member that receives the snapshot.
+const NEW_MEMBER: usize = 2;
+/// Enough data for the transfer to take a while.
+const VALUE_COUNT: usize = 200;
+const VALUE_BYTES: usize = 250_000;
+/// A snapshot transfer blocks no writes; this allows for brief stalls of the machine.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 #[test]
-fn a_snapshot_under_way_stops_no_writes_and_counts_only_when_it_is_whole() {
-    let _turn = turn::alone();
+fn snapshot_transfer_blocks_no_writes_and_is_installed_only_when_complete() {
+    let _turn = scheduling::exclusive();
     let (cluster, ledger) = (Cluster::start(ClusterOptions::default()), Ledger::default());
-    for n in 0..VALUES {
-        cluster.expect(cluster.leader(), &format!("fill /large/{n:04} {VALUE}"));
+    for n in 0..VALUE_COUNT {
+        cluster.expect(cluster.leader(), &format!("fill /large/{n:04} {VALUE_BYTES}"));
     }
     under_load(&cluster, &ledger, || {
-        until("the log does not go back to the beginning", || purged(&cluster) > 0);
-        cluster.kill(NEWCOMER);
+        until("the start of the log is purged", || purged(&cluster) > 0);
+        cluster.kill(NEW_MEMBER);
         ledger.await_acks(20);
-        ledger.begin_pause();
-        cluster.rebuild(NEWCOMER);
-        println!("{} ms without a write while a member got the whole state", ledger.longest_pause().as_millis());
-        assert!(ledger.longest_pause() < PAUSE, "{:?}", ledger.longest_pause());
-        assert!(number(&cluster, NEWCOMER, "snapshot") > 0, "it came by the log");
+        ledger.start_measuring_pauses();
+        cluster.rebuild(NEW_MEMBER);
+        println!("{} ms without a write during the snapshot transfer", ledger.longest_pause().as_millis());
+        assert!(ledger.longest_pause() < MAX_PAUSE, "{:?}", ledger.longest_pause());
+        assert!(
+            query_number(&cluster, NEW_MEMBER, "snapshot") > 0,
+            "the member caught up from the log instead of a snapshot"
+        );
 
-        cluster.kill(NEWCOMER);
-        kill_in_the_middle(&cluster);
+        cluster.kill(NEW_MEMBER);
+        kill_during_transfer(&cluster);
         ledger.await_acks(20);
     });
-    ledger.judge(&cluster);
-    until("no part of a snapshot is left", || parts(&cluster).is_empty());
+    ledger.verify(&cluster);
+    until("no partial snapshot remains", || partial_snapshots(&cluster).is_empty());
 }
 
-/// The newcomer dies when it has a part of the snapshot, and starts again.
-fn kill_in_the_middle(cluster: &Cluster) {
+/// Kills the new member once it has a partial snapshot, and restarts it.
+fn kill_during_transfer(cluster: &Cluster) {
     std::thread::scope(|scope| {
-        let joined = scope.spawn(|| cluster.rebuild(NEWCOMER));
-        until("a part of the snapshot is there", || cluster.member(NEWCOMER).is_some() && !parts(cluster).is_empty());
-        cluster.kill(NEWCOMER);
-        assert!(!parts(cluster).is_empty(), "it was too late");
-        cluster.run(NEWCOMER).expect("it starts without what is not whole");
-        joined.join().expect("it joins all the same");
+        let joined = scope.spawn(|| cluster.rebuild(NEW_MEMBER));
+        until("a partial snapshot exists", || {
+            cluster.member(NEW_MEMBER).is_some() && !partial_snapshots(cluster).is_empty()
+        });
+        cluster.kill(NEW_MEMBER);
+        assert!(!partial_snapshots(cluster).is_empty(), "the transfer finished before the kill");
+        cluster.run(NEW_MEMBER).expect("the member starts despite the partial snapshot");
+        joined.join().expect("the member still joins");
     });
 }
 
-/// Snapshots that are not whole.
-fn parts(cluster: &Cluster) -> Vec<PathBuf> {
-    let files = std::fs::read_dir(cluster.dir(NEWCOMER).join("snap")).into_iter().flatten();
+/// Returns the new member's partial snapshot files.
+fn partial_snapshots(cluster: &Cluster) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(cluster.dir(NEW_MEMBER).join("snap")).into_iter().flatten();
     let paths = files.filter_map(Result::ok).map(|file| file.path());
-    paths.filter(|path| path.extension().is_some_and(|ending| ending == "part")).collect()
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "part")).collect()
 }
 
-/// Up to where all members but the newcomer have dropped their log.
+/// Returns the index up to which all members except the new one have purged their log.
 fn purged(cluster: &Cluster) -> u64 {
-    [0, 1].map(|at| number(cluster, at, "purged")).into_iter().min().unwrap_or_default()
+    [0, 1].map(|at| query_number(cluster, at, "purged")).into_iter().min().unwrap_or_default()
 }
 
-fn number(cluster: &Cluster, at: usize, question: &str) -> u64 {
-    cluster.expect(at, question).parse().expect("a number")
+fn query_number(cluster: &Cluster, at: usize, command: &str) -> u64 {
+    cluster.expect(at, command).parse().expect("the member replies with a number")
 }

@@ -1,4 +1,5 @@
-//! What the types look like in JSON: names, types, what is required, descriptions and kinds, from `k8s-openapi`.
+//! Reads the JSON definitions of the API types from `k8s-openapi`: names, types, required fields, descriptions and
+//! kinds.
 
 use std::collections::BTreeMap;
 
@@ -6,28 +7,27 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use super::literal;
-use super::sources::Source;
+use super::sources::SourceFile;
 
-/// A type.
+/// The OpenAPI definition of a type.
 #[derive(Debug)]
 pub(super) struct Definition {
     pub(super) description: String,
-    /// `GROUP/VERSION/PLURAL/SCOPE`, for what has a path of its own.
+    /// `GROUP/VERSION/PLURAL/SCOPE`, for resources and subresources.
     pub(super) kind: Option<String>,
     pub(super) fields: BTreeMap<String, FieldDefinition>,
 }
 
-/// A field of a type.
 #[derive(Debug)]
 pub(super) struct FieldDefinition {
     pub(super) description: String,
-    /// The type as the table writes it, with full names.
-    pub(super) of: String,
+    /// The field's type in the table's notation, with fully qualified names.
+    pub(super) type_name: String,
     pub(super) required: bool,
 }
 
-/// Types that are values rather than structures, and how the table calls them.
-const VALUES: &[(&str, &str)] = &[
+/// Types that are plain values rather than structs, and their names in the table.
+const VALUE_TYPES: &[(&str, &str)] = &[
     ("io.k8s.apimachinery.pkg.api.resource.Quantity", "quantity"),
     ("io.k8s.apimachinery.pkg.util.intstr.IntOrString", "intorstring"),
     ("io.k8s.apimachinery.pkg.apis.meta.v1.Time", "time"),
@@ -44,13 +44,13 @@ const SCHEMA_OR_BOOL: &str = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensi
 const SCHEMA_OR_LIST: &str = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps|[]io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps";
 const SCHEMA_OR_STRINGS: &str = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps|[]string";
 
-/// Reads all types that are generally available, and the others that are served.
-pub(super) fn read(sources: &[Source]) -> Result<BTreeMap<String, Definition>> {
+/// Reads all generally available types, and the alpha and beta types that are served.
+pub(super) fn read(sources: &[SourceFile]) -> Result<BTreeMap<String, Definition>> {
     let mut out = BTreeMap::new();
     for source in sources {
         let Some(schema) = literal::schema(&source.text) else { continue };
-        let name = quoted_after(&source.text, "fn schema_name() -> ").context("a schema without a name")?;
-        if !is_served(&source.package, name) || VALUES.iter().any(|(value, _)| *value == name) {
+        let name = quoted_after(&source.text, "fn schema_name() -> ").context("schema has no name")?;
+        if !is_served(&source.package, name) || VALUE_TYPES.iter().any(|(value, _)| *value == name) {
             continue;
         }
         let schema = schema.with_context(|| format!("read {name}"))?;
@@ -60,22 +60,23 @@ pub(super) fn read(sources: &[Source]) -> Result<BTreeMap<String, Definition>> {
     Ok(out)
 }
 
-/// How the names of types begin that are served though they are not generally available yet.
-const EARLY: [&str; 4] = [
+/// Name prefixes of the alpha and beta types that are served.
+const SERVED_PRERELEASE_TYPES: [&str; 4] = [
     "io.k8s.api.admissionregistration.v1beta1.",
     "io.k8s.api.certificates.v1alpha1.ClusterTrustBundle",
     "io.k8s.api.certificates.v1beta1.ClusterTrustBundle",
     "io.k8s.api.certificates.v1beta1.PodCertificateRequest",
 ];
 
-/// Whether the last part of a type's package is a version without `alpha` or `beta`, or no version at all; or the type is served early.
+/// Whether a type is served: the last segment of its package is a stable version or not a version, or the type is
+/// listed in `SERVED_PRERELEASE_TYPES`.
 fn is_served(package: &str, name: &str) -> bool {
-    EARLY.iter().any(|early| name.starts_with(early))
+    SERVED_PRERELEASE_TYPES.iter().any(|prefix| name.starts_with(prefix))
         || !package.rsplit('.').next().is_some_and(|last| last.contains("alpha") || last.contains("beta"))
 }
 
-fn quoted_after<'a>(text: &'a str, mark: &str) -> Option<&'a str> {
-    text.split_once(mark)?.1.split('"').nth(1)
+fn quoted_after<'a>(text: &'a str, marker: &str) -> Option<&'a str> {
+    text.split_once(marker)?.1.split('"').nth(1)
 }
 
 fn kind(text: &str) -> Option<String> {
@@ -96,7 +97,7 @@ fn definition(schema: &Value, kind: Option<String>) -> Result<Definition> {
     for (name, property) in schema["properties"].as_object().into_iter().flatten() {
         let field = FieldDefinition {
             description: text(property, "description"),
-            of: type_of(property).with_context(|| format!("field {name}"))?,
+            type_name: type_of(property).with_context(|| format!("field {name}"))?,
             required: required.contains(&name.as_str()),
         };
         fields.insert(name.clone(), field);
@@ -108,10 +109,10 @@ fn text(schema: &Value, key: &str) -> String {
     schema[key].as_str().unwrap_or_default().to_owned()
 }
 
-/// The type of a property as the table writes it.
+/// Returns the type of a property in the table's notation.
 fn type_of(schema: &Value) -> Result<String> {
     if let Some(path) = schema["$ref"].as_str() {
-        return Ok(referred(path));
+        return Ok(referenced_type_name(path));
     }
     let format = schema["format"].as_str().unwrap_or_default();
     Ok(match (schema["type"].as_str().unwrap_or_default(), format) {
@@ -125,12 +126,12 @@ fn type_of(schema: &Value) -> Result<String> {
         ("object", _) if schema["additionalProperties"].is_object() => {
             format!("{{}}{}", type_of(&schema["additionalProperties"])?)
         }
-        (other, format) => bail!("a property of type {other:?}, format {format:?}"),
+        (other, format) => bail!("unsupported property type {other:?} with format {format:?}"),
     })
 }
 
-/// The name of a type by its path in Rust, or how the table calls that value.
-fn referred(path: &str) -> String {
+/// Converts a Rust type path to its OpenAPI name, or to the table's name for a value type.
+fn referenced_type_name(path: &str) -> String {
     let name = path.replacen("crate", "io.k8s", 1).replace("::", ".").replace('_', "-");
-    VALUES.iter().find(|(value, _)| *value == name).map_or(name, |(_, called)| (*called).to_owned())
+    VALUE_TYPES.iter().find(|(value, _)| *value == name).map_or(name, |(_, table_name)| (*table_name).to_owned())
 }

@@ -1,7 +1,7 @@
-//! The schema of a type, as its Rust source writes it down, read as JSON.
+//! Parses the schema literal in a type's Rust source as JSON.
 //!
-//! `k8s-openapi` writes `json_schema!({ … })`, one member a line, which is JSON but for commas before closing brackets and for
-//! two forms that refer to another type. They become `{"$ref": "<path of the type>"}`.
+//! `k8s-openapi` writes `json_schema!({ … })` with one member per line. That is valid JSON except for trailing commas
+//! and two forms of reference to another type, which are converted to `{"$ref": "<path of the type>"}`.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -9,15 +9,15 @@ use serde_json::Value;
 const START: &str = "crate::schemars::json_schema!(";
 const REFERENCE: &str = "__gen.subschema_for::<";
 
-/// The schema in a source file, if the file has one.
+/// Returns the schema in a source file, if the file has one.
 pub(super) fn schema(source: &str) -> Option<Result<Value>> {
     let (_, rest) = source.split_once(START)?;
     let mut json = String::new();
     for line in rest.lines().map(str::trim).take_while(|line| *line != "})") {
-        push(&mut json, &member(line));
+        push(&mut json, &line_to_json(line));
     }
     push(&mut json, "}");
-    Some(serde_json::from_str(&json).with_context(|| format!("a schema that is no JSON: {json}")))
+    Some(serde_json::from_str(&json).with_context(|| format!("schema is not valid JSON: {json}")))
 }
 
 fn push(json: &mut String, line: &str) {
@@ -27,8 +27,8 @@ fn push(json: &mut String, line: &str) {
     json.push_str(line);
 }
 
-/// A line in JSON.
-fn member(line: &str) -> String {
+/// Converts one line of the literal to JSON.
+fn line_to_json(line: &str) -> String {
     if let Some((before, path)) = reference(line) {
         return match before.strip_prefix("let ") {
             Some(_) => format!("\"$ref\": \"{path}\","),
@@ -45,13 +45,13 @@ fn member(line: &str) -> String {
     }
 }
 
-/// What precedes a reference, and the path it refers to.
+/// Returns the text before a type reference, and the referenced path.
 fn reference(line: &str) -> Option<(&str, &str)> {
     let (before, rest) = line.split_once(REFERENCE)?;
     Some((before, rest.split_once('>')?.0))
 }
 
-/// Rust escapes one character more than JSON.
+/// Removes the escaping of single quotes, which Rust allows and JSON does not.
 fn unescape(literal: &str) -> String {
     literal.replace("\\'", "'")
 }
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_is_read() {
+    fn schema_literal_with_all_reference_forms_is_parsed() {
         let source = r#"
         crate::schemars::json_schema!({
             "description": "It's \"quoted\".",

@@ -1,4 +1,4 @@
-//! Where the sources lie, and which files of them are read.
+//! Locates and reads the source files of the codegen inputs.
 
 use std::path::{Path, PathBuf};
 
@@ -6,32 +6,30 @@ use anyhow::{Context, Result};
 use cargo_metadata::MetadataCommand;
 use xebec_integration_tests::artifacts::workspace;
 
-/// A source file.
-pub(super) struct Source {
-    /// The package of the API, such as `io.k8s.api.core.v1`.
+pub(super) struct SourceFile {
+    /// The API package, such as `io.k8s.api.core.v1`.
     pub(super) package: String,
-    /// All of it.
     pub(super) text: String,
 }
 
-/// The sources of a dependency of a manifest. Cargo downloads them if need be.
-pub(super) fn dependency(manifest: &str, name: &str) -> Result<PathBuf> {
+/// Returns the `src` directory of a dependency of `manifest`. Cargo downloads it if necessary.
+pub(super) fn dependency_source_dir(manifest: &str, name: &str) -> Result<PathBuf> {
     let metadata = MetadataCommand::new().manifest_path(workspace().join(manifest)).exec().context("cargo metadata")?;
     let package = metadata.packages.iter().find(|package| package.name.as_str() == name);
     let package = package.with_context(|| format!("{manifest} does not depend on {name}"))?;
-    let folder = package.manifest_path.parent().context("a manifest lies in a folder")?;
-    Ok(folder.join("src").into_std_path_buf())
+    let dir = package.manifest_path.parent().context("the manifest has no parent directory")?;
+    Ok(dir.join("src").into_std_path_buf())
 }
 
-/// Every Rust file below a folder, with its package.
-pub(super) fn read(root: &Path) -> Result<Vec<Source>> {
+/// Reads every Rust file under `root`, with its API package.
+pub(super) fn read(root: &Path) -> Result<Vec<SourceFile>> {
     let mut sources = Vec::new();
     visit(root, "io.k8s".into(), &mut sources)?;
     Ok(sources)
 }
 
-fn visit(folder: &Path, package: String, sources: &mut Vec<Source>) -> Result<()> {
-    let listing = std::fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))?;
+fn visit(dir: &Path, package: String, sources: &mut Vec<SourceFile>) -> Result<()> {
+    let listing = std::fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))?;
     let mut paths: Vec<PathBuf> = listing.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
     paths.sort();
     for path in paths {
@@ -40,7 +38,7 @@ fn visit(folder: &Path, package: String, sources: &mut Vec<Source>) -> Result<()
             visit(&path, format!("{package}.{}", name.replace('_', "-")), sources)?;
         } else if name.ends_with(".rs") {
             let text = std::fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-            sources.push(Source { package: package.clone(), text });
+            sources.push(SourceFile { package: package.clone(), text });
         }
     }
     Ok(())

@@ -1,79 +1,81 @@
-//! What neither source says, from `supplement.tsv`, kept by hand.
+//! Parses `supplement.tsv`, the hand-maintained annotations that neither source provides.
 //!
-//! A line names a fact, a type or field, and for some facts a value. A line that matches nothing is an error, so the file can
-//! only hold what is needed.
+//! Each line has an annotation, a target type or field, and for some annotations a value. A line that matches nothing
+//! is an error, so the file contains only what is needed.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 
-/// Which fact about a field a line tells.
+/// The kind of annotation that a line applies to a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fact {
-    /// A number, truth or union that Go keeps by value and leaves out when it is zero.
+pub(super) enum Annotation {
+    /// A number, boolean or union that Go stores by value and omits when it is zero.
     Plain,
-    /// A string that Go keeps behind a pointer, so that an empty one means something.
+    /// A string that Go stores as a pointer, so that an empty string differs from an unset one.
     Pointer,
-    /// The protobuf tag, where the names differ.
+    /// The protobuf tag, where the JSON and protobuf names differ.
     Tag,
-    /// How server-side apply treats it.
+    /// How server-side apply merges the field.
     List,
-    /// How strategic merge patches treat it.
+    /// How a strategic merge patch merges the field.
     Merge,
-    /// The default that clients are told of.
+    /// The default value that is published to clients.
     Default,
-    /// What Go keeps by value and writes even when it is empty.
+    /// A field that Go stores by value and serializes even when it is empty.
     Always,
 }
 
-/// The facts.
+/// The annotations, each with its value and whether it has been used.
 pub(super) struct Supplement {
-    facts: BTreeMap<(Fact, String), (String, bool)>,
+    annotations: BTreeMap<(Annotation, String), (String, bool)>,
 }
 
 impl Supplement {
-    /// Reads the lines.
     pub(super) fn read(text: &str) -> Result<Supplement> {
-        let mut facts = BTreeMap::new();
+        let mut annotations = BTreeMap::new();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let parts: Vec<&str> = line.split('\t').collect();
-            let fact = parts.first().and_then(|word| fact(word)).with_context(|| format!("no such fact: {line}"))?;
-            let target = *parts.get(1).with_context(|| format!("about nothing: {line}"))?;
+            let kind = parts
+                .first()
+                .and_then(|word| parse_annotation(word))
+                .with_context(|| format!("unknown annotation in supplement.tsv: {line}"))?;
+            let target = *parts.get(1).with_context(|| format!("missing target in supplement.tsv: {line}"))?;
             let value = parts.get(2).copied().unwrap_or_default();
-            facts.insert((fact, target.to_owned()), (value.to_owned(), false));
+            annotations.insert((kind, target.to_owned()), (value.to_owned(), false));
         }
-        Ok(Supplement { facts })
+        Ok(Supplement { annotations })
     }
 
-    /// The value of a fact about a type or field.
-    pub(super) fn take(&mut self, fact: Fact, target: &str) -> Option<String> {
-        let (value, used) = self.facts.get_mut(&(fact, target.to_owned()))?;
+    /// Returns the value of an annotation on a type or field, and marks it as used.
+    pub(super) fn take(&mut self, kind: Annotation, target: &str) -> Option<String> {
+        let (value, used) = self.annotations.get_mut(&(kind, target.to_owned()))?;
         *used = true;
         Some(value.clone())
     }
 
-    /// Every line must have been about something.
+    /// Fails if any line was never used.
     pub(super) fn finish(&self) -> Result<()> {
         let unused: Vec<String> = self
-            .facts
+            .annotations
             .iter()
             .filter(|(_, (_, used))| !used)
-            .map(|((fact, target), _)| format!("{fact:?} {target}"))
+            .map(|((kind, target), _)| format!("{kind:?} {target}"))
             .collect();
-        ensure!(unused.is_empty(), "lines of supplement.tsv are about nothing: {}", unused.join(", "));
+        ensure!(unused.is_empty(), "unused lines in supplement.tsv: {}", unused.join(", "));
         Ok(())
     }
 }
 
-fn fact(word: &str) -> Option<Fact> {
+fn parse_annotation(word: &str) -> Option<Annotation> {
     Some(match word {
-        "plain" => Fact::Plain,
-        "pointer" => Fact::Pointer,
-        "tag" => Fact::Tag,
-        "list" => Fact::List,
-        "merge" => Fact::Merge,
-        "default" => Fact::Default,
-        "always" => Fact::Always,
+        "plain" => Annotation::Plain,
+        "pointer" => Annotation::Pointer,
+        "tag" => Annotation::Tag,
+        "list" => Annotation::List,
+        "merge" => Annotation::Merge,
+        "default" => Annotation::Default,
+        "always" => Annotation::Always,
         _ => return None,
     })
 }

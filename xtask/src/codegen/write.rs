@@ -1,19 +1,19 @@
-//! The two files: the table, and the descriptions line by line beside it.
+//! Renders the schema table and the descriptions file, whose lines correspond one to one.
 
 use super::join::{FieldRow, Row};
 
-const HEADER: &str = "# The schema of every kind, one field a line; `cargo xtask codegen` writes it. api/src/schema/load.rs tells the format.\n";
+const HEADER: &str = "# The schema of every kind, one field a line; `cargo xtask codegen` writes it. api/kinds/src/schema/load.rs describes the format.\n";
 const DESCRIPTIONS_HEADER: &str = "# What fields mean, in the words of the Kubernetes API; line by line beside table.tsv. `cargo xtask codegen` writes it.\n";
 
-/// Both files.
-pub(super) struct Files {
+/// The contents of `table.tsv` and `descriptions.tsv`.
+pub(super) struct GeneratedFiles {
     pub(super) table: String,
     pub(super) descriptions: String,
 }
 
-/// Writes the rows, which come sorted by name.
-pub(super) fn files(rows: &[Row]) -> Files {
-    let mut files = Files { table: HEADER.into(), descriptions: DESCRIPTIONS_HEADER.into() };
+/// Renders the rows, which must be sorted by name.
+pub(super) fn files(rows: &[Row]) -> GeneratedFiles {
+    let mut files = GeneratedFiles { table: HEADER.into(), descriptions: DESCRIPTIONS_HEADER.into() };
     let mut current = "";
     for row in rows {
         let (package, name) = row.name.rsplit_once('.').unwrap_or(("", &row.name));
@@ -27,10 +27,10 @@ pub(super) fn files(rows: &[Row]) -> Files {
     files
 }
 
-impl Files {
+impl GeneratedFiles {
     fn field(&mut self, package: &str, field: &FieldRow) {
-        let of = field.of.replace(&format!("{package}."), "");
-        self.push(&["", &field.name, &of, &field.tag, &field.flags.join(" ")], &field.description);
+        let type_name = field.type_name.replace(&format!("{package}."), "");
+        self.push(&["", &field.name, &type_name, &field.tag, &field.flags.join(" ")], &field.description);
     }
 
     fn push(&mut self, columns: &[&str], description: &str) {

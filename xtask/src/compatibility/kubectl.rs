@@ -1,5 +1,6 @@
-//! `docs/compatibility/kubectl.tsv`: every command and flag of kubectl with its default, read off its own help. A last column, written by
-//! hand and kept here, says why `xebec` lacks one on purpose; tests of `xebec` hold the list to what is so.
+//! Generates `docs/compatibility/kubectl.tsv`: every kubectl command and flag with its default, parsed from kubectl's
+//! help. The last column is written by hand and preserved; it explains why `xebec` deliberately lacks an entry. The
+//! tests of `xebec` check the list against the CLI.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,23 +9,22 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::artifacts::workspace;
 
-/// Its commands go as they have come.
+/// Skipped, because alpha commands are short-lived.
 const ALPHA: &str = "alpha";
 
-/// A command, and a flag of it with its letter; without a flag, the command itself.
+/// A command and one of its flags, including the short form. An empty flag stands for the command itself.
 type Row = (String, String);
 
-/// Each with its default, which commands have not.
+/// Maps each row to its default value, which is empty for commands.
 type Rows = BTreeMap<Row, String>;
 
-/// Writes it.
 pub(super) fn write(kubectl: &Path) -> Result<()> {
     let path = workspace().join("docs/compatibility/kubectl.tsv");
-    let known = std::fs::read_to_string(&path).unwrap_or_default();
-    let reasons = reasons(&known);
+    let existing = std::fs::read_to_string(&path).unwrap_or_default();
+    let reasons = reasons(&existing);
     let mut rows = Rows::new();
     walk(kubectl, "", &mut rows)?;
-    ensure!(rows.len() > 500, "only {} commands and flags: kubectl writes its help in another way now", rows.len());
+    ensure!(rows.len() > 500, "found only {} commands and flags: the format of kubectl's help has changed", rows.len());
     std::fs::write(&path, text(&rows, &reasons)).with_context(|| format!("write {}", path.display()))
 }
 
@@ -36,67 +36,67 @@ fn text(rows: &Rows, reasons: &BTreeMap<Row, String>) -> String {
     rows.iter().map(line).collect()
 }
 
-fn reasons(text: &str) -> BTreeMap<Row, String> {
+fn reasons(table: &str) -> BTreeMap<Row, String> {
     let reason = |line: &str| {
         let mut columns = line.splitn(4, '\t').map(str::to_owned);
         Some(((columns.next()?, columns.next()?), columns.nth(1)?))
     };
-    text.lines().filter_map(reason).collect()
+    table.lines().filter_map(reason).collect()
 }
 
-/// What `kubectl options` lists is of every command.
+/// Collects the rows of a command and its subcommands. The flags listed by `kubectl options` apply to every command.
 fn walk(kubectl: &Path, command: &str, rows: &mut Rows) -> Result<()> {
-    let page = Page::read(&help(kubectl, command)?);
-    let above = command.rsplit_once(' ').map_or("", |(above, _)| above);
-    for name in &page.names {
-        rows.insert((below(above, name), String::new()), String::new());
+    let page = HelpPage::read(&help(kubectl, command)?);
+    let parent = command.rsplit_once(' ').map_or("", |(parent, _)| parent);
+    for name in &page.aliases {
+        rows.insert((join_command(parent, name), String::new()), String::new());
     }
     rows.extend(page.flags.into_iter().map(|(flag, default)| ((command.to_owned(), flag), default)));
     for name in page.commands.iter().filter(|name| *name != ALPHA) {
-        let called = below(command, name);
-        rows.insert((called.clone(), String::new()), String::new());
-        walk(kubectl, &called, rows)?;
+        let subcommand = join_command(command, name);
+        rows.insert((subcommand.clone(), String::new()), String::new());
+        walk(kubectl, &subcommand, rows)?;
     }
     if command.is_empty() {
-        let shared = Page::read(&help(kubectl, "options")?);
+        let shared = HelpPage::read(&help(kubectl, "options")?);
         rows.insert(("options".to_owned(), String::new()), String::new());
         rows.extend(shared.flags.into_iter().map(|(flag, default)| (("options".to_owned(), flag), default)));
     }
     Ok(())
 }
 
-fn below(command: &str, name: &str) -> String {
+fn join_command(command: &str, name: &str) -> String {
     format!("{command} {name}").trim_start().to_owned()
 }
 
-/// Without an environment, in which there could be plugins.
+/// Returns a command's help text. Runs with an empty environment so that no plugins are found.
 fn help(kubectl: &Path, command: &str) -> Result<String> {
     let words = command.split_whitespace().chain((command != "options").then_some("--help"));
-    let said = Command::new(kubectl).args(words).env_clear().output();
-    let said = said.with_context(|| format!("ask {} for help", kubectl.display()))?;
-    ensure!(said.status.success(), "kubectl {command} --help ended with {}", said.status);
-    String::from_utf8(said.stdout).context("its help is text")
+    let output = Command::new(kubectl).args(words).env_clear().output();
+    let output = output.with_context(|| format!("run {} --help", kubectl.display()))?;
+    ensure!(output.status.success(), "kubectl {command} --help failed with {}", output.status);
+    String::from_utf8(output.stdout).context("kubectl's help is not UTF-8")
 }
 
-/// What a help text names.
+/// The subcommands, aliases and flags in a help text.
 #[derive(Debug, Default, PartialEq)]
-struct Page {
+struct HelpPage {
     commands: Vec<String>,
-    /// Other names of the command, beside the first.
-    names: Vec<String>,
-    /// Each with its default.
+    /// Aliases of the command, excluding its primary name.
+    aliases: Vec<String>,
+    /// Each flag with its default value.
     flags: Vec<(String, String)>,
 }
 
-impl Page {
-    fn read(help: &str) -> Page {
-        let mut page = Page::default();
+impl HelpPage {
+    fn read(help: &str) -> HelpPage {
+        let mut page = HelpPage::default();
         let mut section = "";
         for line in help.lines() {
             if let Some(name) = line.strip_suffix(':').filter(|line| !line.starts_with([' ', '\t'])) {
                 section = name;
             } else if section == "Aliases" && !line.is_empty() {
-                page.names.extend(line.split(", ").skip(1).map(str::to_owned));
+                page.aliases.extend(line.split(", ").skip(1).map(str::to_owned));
             } else if section.contains("Commands") {
                 let name = line.strip_prefix("  ").and_then(|line| line.split(' ').next());
                 page.commands.extend(name.filter(|name| !name.is_empty()).map(str::to_owned));
@@ -108,7 +108,7 @@ impl Page {
     }
 }
 
-/// `o, --output='yaml':` is `--output -o` and `yaml`. An empty text or list says nothing.
+/// Parses `o, --output='yaml':` into `--output -o` and `yaml`. An empty string or list becomes an empty default.
 fn flag(line: &str) -> Option<(String, String)> {
     let (names, default) = line.split_once('=')?;
     let default = default.strip_suffix(':').unwrap_or(default).trim_matches('\'');
@@ -143,7 +143,7 @@ Options:
 \tAll of them
 
     -f, --filename=[]:
-\tFiles --that=say
+\tFiles --that=text
 
     -o, --output='yaml':
 \tHow
@@ -156,16 +156,16 @@ Usage:
 ";
 
     #[test]
-    fn help_names_commands_and_flags() {
+    fn help_page_is_parsed_into_commands_aliases_and_flags() {
         let texts = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-        let (commands, names) = (texts(&["image", "env"]), texts(&["s"]));
+        let (commands, aliases) = (texts(&["image", "env"]), texts(&["s"]));
         let flags = [("--all", "false"), ("--filename -f", ""), ("--output -o", "yaml"), ("--address", "localhost")];
         let flags = flags.map(|(flag, default)| (flag.to_owned(), default.to_owned())).to_vec();
-        assert_eq!(Page::read(HELP), Page { commands, names, flags });
+        assert_eq!(HelpPage::read(HELP), HelpPage { commands, aliases, flags });
     }
 
     #[test]
-    fn reasons_stay_with_their_rows() {
+    fn handwritten_reasons_survive_regeneration() {
         let old = "a\na\t--b -c\t5\twhy not\n";
         let row = |flag: &str, default: &str| (("a".to_owned(), flag.to_owned()), default.to_owned());
         let mut rows = Rows::from([row("", ""), row("--b -c", "5")]);

@@ -1,4 +1,4 @@
-//! Compressed archives: one is released, and Debian's package is made of two.
+//! Writes gzipped tar archives: the release archive, and the two inside a Debian package.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -9,53 +9,52 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use tar::{Builder, EntryType, Header};
 
-use super::contents::File;
+use super::contents::ReleaseFile;
 use super::platform::Platform;
 
-/// A file of an archive.
+/// A file in an archive.
 pub(super) struct Entry<'a> {
-    /// Its path there.
+    /// Path within the archive.
     pub(super) path: String,
-    /// Who may read, write and run it.
+    /// Unix permission bits.
     pub(super) mode: u32,
-    /// Its content.
     pub(super) content: &'a [u8],
 }
 
-/// The released archive's name.
+/// Returns the file name of the release archive.
 pub(super) fn name(version: &str, platform: Platform) -> String {
-    format!("{}.tar.gz", folder(version, platform))
+    format!("{}.tar.gz", top_dir_name(version, platform))
 }
 
-/// The released archive: one folder, with the program at its top.
-pub(super) fn archive(version: &str, platform: Platform, files: &[File], time: u64) -> Result<Vec<u8>> {
-    let folder = folder(version, platform);
+/// Builds the release archive: one directory with the binary at its top level.
+pub(super) fn archive(version: &str, platform: Platform, files: &[ReleaseFile], time: u64) -> Result<Vec<u8>> {
+    let top_dir = top_dir_name(version, platform);
     let entries = files.iter().filter_map(|file| {
-        let path = format!("{folder}/{}", file.archived.as_ref()?);
+        let path = format!("{top_dir}/{}", file.archived.as_ref()?);
         Some(Entry { path, mode: file.mode, content: &file.content })
     });
     tar(&entries.collect::<Vec<_>>(), time)
 }
 
-fn folder(version: &str, platform: Platform) -> String {
+fn top_dir_name(version: &str, platform: Platform) -> String {
     format!("xebec-{version}-linux-{}", platform.0)
 }
 
-/// A compressed archive of these files and the folders that they are in, all of them root's.
+/// Builds a gzipped tar archive of the files and their parent directories, all owned by root.
 pub(super) fn tar(entries: &[Entry<'_>], time: u64) -> Result<Vec<u8>> {
     let mut archive = Builder::new(GzEncoder::new(Vec::new(), Compression::best()));
-    let mut folders = BTreeSet::new();
+    let mut dirs = BTreeSet::new();
     for entry in entries {
-        let above = Path::new(&entry.path).ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
-        folders.extend(above.map(Path::to_owned));
+        let parents = Path::new(&entry.path).ancestors().skip(1).filter(|dir| !dir.as_os_str().is_empty());
+        dirs.extend(parents.map(Path::to_owned));
     }
-    for folder in folders {
+    for dir in dirs {
         let mut header = header(EntryType::Directory, 0o755, 0, time);
-        archive.append_data(&mut header, folder.join(""), std::io::empty()).context("pack a folder")?;
+        archive.append_data(&mut header, dir.join(""), std::io::empty()).context("add a directory to the archive")?;
     }
     for Entry { path, mode, content } in entries {
         let mut header = header(EntryType::Regular, *mode, content.len() as u64, time);
-        archive.append_data(&mut header, path, *content).with_context(|| format!("pack {path}"))?;
+        archive.append_data(&mut header, path, *content).with_context(|| format!("add {path} to the archive"))?;
     }
     archive.into_inner().and_then(GzEncoder::finish).context("finish an archive")
 }
@@ -71,7 +70,7 @@ fn header(kind: EntryType, mode: u32, size: u64, time: u64) -> Header {
     header
 }
 
-/// As `gzip` does it, without the time.
+/// Compresses like `gzip`, but without a timestamp.
 pub(super) fn compress(bytes: &[u8]) -> Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
     encoder.write_all(bytes).and_then(|()| encoder.finish()).context("compress")
@@ -84,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_come_before_what_is_in_them() {
+    fn directories_precede_their_contents() {
         let entries = [("a/b/x", 0o755), ("a/y", 0o644)];
         let entries = entries.map(|(path, mode)| Entry { path: path.to_owned(), mode, content: b"content" });
         let packed = tar(&entries, 1_900_000_000).unwrap();

@@ -1,4 +1,4 @@
-//! The files of a release, and where they lie.
+//! The files of a release and their paths.
 
 use std::fs::{create_dir_all, read, read_dir, remove_dir_all};
 use std::path::{Path, PathBuf};
@@ -9,57 +9,57 @@ use xebec_integration_tests::command;
 
 use super::archive::compress;
 
-/// A file of the release.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct File {
-    /// On a machine that has the package.
+pub(super) struct ReleaseFile {
+    /// Path when installed from the Debian package.
     pub(super) installed: String,
-    /// In the archive's folder; absent where only a package has it.
+    /// Path within the archive's top directory, or `None` if only the Debian package has the file.
     pub(super) archived: Option<String>,
-    /// Who may read, write and run it.
+    /// Unix permission bits.
     pub(super) mode: u32,
-    /// Its content.
     pub(super) content: Vec<u8>,
 }
 
-/// Shells, with the places of their completions.
+/// Shells and the install paths of their completion scripts.
 const SHELLS: [(&str, &str); 3] = [
     ("bash", "usr/share/bash-completion/completions/xebec"),
     ("zsh", "usr/share/zsh/vendor-completions/_xebec"),
     ("fish", "usr/share/fish/vendor_completions.d/xebec.fish"),
 ];
 
-/// All files. `speaker` is the same program for this machine; `scratch` is a folder for what it writes.
-pub(super) fn files(program: &Path, speaker: &Path, scratch: &Path) -> Result<Vec<File>> {
-    let mut files = vec![File { mode: 0o755, ..file("usr/bin/xebec", "xebec", load(program)?) }];
+/// Returns all files of the release. `host_binary` is a build of the same binary that runs on this machine; `scratch`
+/// is a directory for its output.
+pub(super) fn files(binary: &Path, host_binary: &Path, scratch: &Path) -> Result<Vec<ReleaseFile>> {
+    let mut files = vec![ReleaseFile { mode: 0o755, ..file("usr/bin/xebec", "xebec", load(binary)?) }];
     for role in ["server", "agent"] {
-        files.push(unit(role)?);
+        files.push(systemd_unit(role)?);
     }
-    let speaker = speaker.display().to_string();
+    let host_binary = host_binary.display().to_string();
     for (shell, installed) in SHELLS {
-        let script = command::run(&speaker, &["completion", shell])?;
+        let script = command::run(&host_binary, &["completion", shell])?;
         files.push(file(installed, &format!("completions/xebec.{shell}"), script.into_bytes()));
     }
-    files.extend(manual(&speaker, &scratch.join("man"))?);
+    files.extend(man_pages(&host_binary, &scratch.join("man"))?);
     files.push(file("usr/share/doc/xebec/copyright", "LICENSE", load(&workspace().join("LICENSE"))?));
     files.push(file("usr/share/doc/xebec/NOTICE", "NOTICE", load(&workspace().join("NOTICE"))?));
     Ok(files)
 }
 
-fn file(installed: &str, archived: &str, content: Vec<u8>) -> File {
-    File { installed: installed.to_owned(), archived: Some(archived.to_owned()), mode: 0o644, content }
+fn file(installed: &str, archived: &str, content: Vec<u8>) -> ReleaseFile {
+    ReleaseFile { installed: installed.to_owned(), archived: Some(archived.to_owned()), mode: 0o644, content }
 }
 
 fn load(path: &Path) -> Result<Vec<u8>> {
     read(path).with_context(|| format!("read {}", path.display()))
 }
 
-/// As `xebec install` writes it, for the packaged program. Who has the archive lets that command write it.
-fn unit(role: &str) -> Result<File> {
+/// Returns the systemd unit as `xebec install` writes it, adjusted to the packaged binary's path. Users of the archive
+/// get the unit from that command.
+fn systemd_unit(role: &str) -> Result<ReleaseFile> {
     let name = format!("xebec-{role}.service");
-    let text =
-        String::from_utf8(load(&workspace().join("cli/src/install/files").join(&name))?).context("read a unit")?;
-    Ok(File {
+    let text = String::from_utf8(load(&workspace().join("cli/src/install/files").join(&name))?)
+        .context("read a systemd unit")?;
+    Ok(ReleaseFile {
         installed: format!("usr/lib/systemd/system/{name}"),
         archived: None,
         mode: 0o644,
@@ -67,11 +67,11 @@ fn unit(role: &str) -> Result<File> {
     })
 }
 
-/// The manual's pages, in the order of their names.
-fn manual(speaker: &str, folder: &Path) -> Result<Vec<File>> {
-    create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
-    command::run(speaker, &[Path::new("man"), folder])?;
-    let entries = read_dir(folder).with_context(|| format!("list {}", folder.display()))?;
+/// Returns the man pages, sorted by name.
+fn man_pages(host_binary: &str, dir: &Path) -> Result<Vec<ReleaseFile>> {
+    create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
+    command::run(host_binary, &[Path::new("man"), dir])?;
+    let entries = read_dir(dir).with_context(|| format!("list {}", dir.display()))?;
     let mut pages: Vec<PathBuf> = entries.map(|entry| Ok(entry?.path())).collect::<std::io::Result<_>>()?;
     pages.sort();
     let page = |path: &PathBuf| {
@@ -80,6 +80,6 @@ fn manual(speaker: &str, folder: &Path) -> Result<Vec<File>> {
         Ok(file(&format!("usr/share/man/man1/{name}.gz"), &format!("man/{name}.gz"), compress(&text)?))
     };
     let files = pages.iter().map(page).collect::<Result<_>>()?;
-    remove_dir_all(folder).with_context(|| format!("remove {}", folder.display()))?;
+    remove_dir_all(dir).with_context(|| format!("remove {}", dir.display()))?;
     Ok(files)
 }

@@ -1,5 +1,5 @@
-//! `install.sh` against a release on loopback. Its PATH holds only the tools that it needs and the test doubles of `testdata/`, so it
-//! cannot reach the machine's package manager.
+//! Tests `install.sh` against a release served on loopback. Its PATH contains only the tools that it needs and the
+//! fakes in `testdata/`, so it cannot reach the machine's package manager.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use xebec_integration_tests::artifacts::workspace;
 
-use super::contents::File;
+use super::contents::ReleaseFile;
 use super::platform::Platform;
 use super::{archive, debian};
 use crate::checksum::sha256;
@@ -22,7 +22,7 @@ const VERSION: &str = "7.8.9";
 const AMD64: Platform = Platform("amd64");
 const ARM64: Platform = Platform("arm64");
 const TOOLS: [&str; 11] = ["chmod", "cp", "curl", "grep", "gzip", "mkdir", "mktemp", "mv", "rm", "sha256sum", "tar"];
-const DOUBLES: [(&str, &str); 4] =
+const FAKES: [(&str, &str); 4] =
     [("apt-get", "fake-apt-get"), ("dpkg", "fake-apt-get"), ("id", "fake-id"), ("uname", "fake-uname")];
 
 /// File names and contents.
@@ -32,12 +32,12 @@ fn binary(platform: Platform, exit_code: u8) -> Vec<u8> {
     format!("#!/bin/sh\n# {}\nexit {exit_code}\n", platform.0).into_bytes()
 }
 
-/// Named and packed by the code that makes real releases. Its binaries exit with `exit_code`.
+/// Builds a release with the production naming and packaging code. Its binaries exit with `exit_code`.
 fn release(exit_code: u8) -> Release {
     let mut release = Release::new();
     for platform in [AMD64, ARM64] {
         let (installed, archived) = ("usr/bin/xebec".to_owned(), Some("xebec".to_owned()));
-        let files = [File { installed, archived, mode: 0o755, content: binary(platform, exit_code) }];
+        let files = [ReleaseFile { installed, archived, mode: 0o755, content: binary(platform, exit_code) }];
         release.insert(debian::name(VERSION, platform), debian::package(VERSION, platform, &[], &files, 0).unwrap());
         release.insert(archive::name(VERSION, platform), archive::archive(VERSION, platform, &files, 0).unwrap());
     }
@@ -73,7 +73,7 @@ fn find_tool(name: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("the tests of install.sh need `{name}` on the PATH"))
 }
 
-/// A temporary directory with the script's PATH, TMPDIR and prefix, and with what the test doubles record.
+/// A temporary directory that holds the script's PATH, TMPDIR and prefix, and the calls recorded by the fakes.
 struct Sandbox {
     root: PathBuf,
     url: String,
@@ -89,8 +89,8 @@ impl Sandbox {
             symlink(find_tool(tool), root.join("path").join(tool)).unwrap();
         }
         let testdata = workspace().join("xtask/src/package/testdata");
-        for (tool, double) in DOUBLES {
-            symlink(testdata.join(double), root.join("path").join(tool)).unwrap();
+        for (tool, fake) in FAKES {
+            symlink(testdata.join(fake), root.join("path").join(tool)).unwrap();
         }
         Sandbox { root, url: serve(release) }
     }
@@ -126,7 +126,7 @@ impl Sandbox {
         fs::read(self.root.join(path)).unwrap()
     }
 
-    /// Both methods fail with `message`, and install nothing.
+    /// Asserts that both installation methods fail with `message` and install nothing.
     fn assert_refused(&self, variables: &[(&str, &str)], message: &str) {
         assert_failed(&self.install_package(variables), message);
         assert_failed(&self.install_archive(variables), message);
@@ -156,7 +156,7 @@ fn assert_failed(output: &Output, message: &str) {
 }
 
 #[test]
-fn a_machine_with_apt_gets_the_package_of_its_architecture() {
+fn machine_with_apt_gets_the_package_of_its_architecture() {
     let release = release(0);
     let sandbox = Sandbox::new("package", release.clone());
     for (architecture, platform) in [("x86_64", AMD64), ("aarch64", ARM64)] {
@@ -167,7 +167,7 @@ fn a_machine_with_apt_gets_the_package_of_its_architecture() {
 }
 
 #[test]
-fn a_prefix_gets_the_binary_of_the_machines_architecture() {
+fn prefix_gets_the_binary_of_the_machines_architecture() {
     let sandbox = Sandbox::new("archive", release(0));
     for (architecture, platform) in [("x86_64", AMD64), ("aarch64", ARM64)] {
         assert_installed(&sandbox.install_archive(&[("FAKE_ARCHITECTURE", architecture)]));
@@ -178,7 +178,7 @@ fn a_prefix_gets_the_binary_of_the_machines_architecture() {
 }
 
 #[test]
-fn a_machine_without_apt_selects_the_archive() {
+fn machine_without_apt_selects_the_archive() {
     // Without its archive the script stops before it could write to the default prefix.
     let mut release = release(0);
     let name = archive::name(VERSION, AMD64);
@@ -198,14 +198,14 @@ fn wget_is_used_without_curl() {
 }
 
 #[test]
-fn a_wrong_checksum_installs_nothing() {
+fn wrong_checksum_installs_nothing() {
     let mut tampered = release(0);
     tampered.insert("SHA256SUMS".to_owned(), release(1)["SHA256SUMS"].clone());
     Sandbox::new("checksum", tampered).assert_refused(&[], "wrong checksum");
 }
 
 #[test]
-fn a_missing_file_installs_nothing() {
+fn missing_file_installs_nothing() {
     let mut only_sums = release(0);
     only_sums.retain(|name, _| name == "SHA256SUMS");
     Sandbox::new("no-file", only_sums).assert_refused(&[], "cannot download");
@@ -223,20 +223,20 @@ fn checksums_must_list_exactly_one_file_for_the_machine() {
 }
 
 #[test]
-fn an_unknown_architecture_installs_nothing() {
+fn unknown_architecture_installs_nothing() {
     let sandbox = Sandbox::new("architecture", release(0));
     sandbox.assert_refused(&[("FAKE_ARCHITECTURE", "mips")], "no release for the architecture mips");
 }
 
 #[test]
-fn the_package_needs_root_and_a_failure_of_apt_is_reported() {
+fn package_needs_root_and_a_failure_of_apt_is_reported() {
     let sandbox = Sandbox::new("apt", release(0));
     assert_failed(&sandbox.install_package(&[("FAKE_UID", "1000")]), "needs root");
     assert_failed(&sandbox.install_package(&[("FAKE_APT_STATUS", "100")]), "apt-get could not install");
 }
 
 #[test]
-fn a_binary_that_does_not_run_leaves_the_installed_one() {
+fn broken_binary_does_not_replace_the_installed_binary() {
     let sandbox = Sandbox::new("broken", release(1));
     fs::write(sandbox.root.join("prefix/bin/xebec"), "old").unwrap();
     assert_failed(&sandbox.install_archive(&[]), "does not run on this machine");
@@ -245,7 +245,7 @@ fn a_binary_that_does_not_run_leaves_the_installed_one() {
 }
 
 #[test]
-fn a_truncated_script_does_nothing() {
+fn truncated_script_does_nothing() {
     let sandbox = Sandbox::new("truncated", release(0));
     let last_brace = SCRIPT.rfind('}').unwrap();
     for length in (0..last_brace).step_by(500).chain(last_brace - 25..=last_brace) {

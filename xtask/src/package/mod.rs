@@ -1,6 +1,7 @@
-//! `cargo xtask package`: what people install who build nothing.
+//! `cargo xtask package`: builds the release packages.
 //!
-//! Both packages are written here, so no tool of Debian's is needed. What comes from the same commit and compiler is the same to the byte.
+//! Both package formats are written by this code, so no Debian tooling is needed. The output is reproducible: the same
+//! commit and compiler give identical bytes.
 
 mod archive;
 mod check;
@@ -18,87 +19,90 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use xebec_integration_tests::artifacts::{host_target, released, workspace};
+use xebec_integration_tests::artifacts::{host_target, release_build, workspace};
 use xebec_integration_tests::command;
 
 use crate::checksum::sha256;
-use needs::Needs;
+use needs::RuntimeDeps;
 use platform::Platform;
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Only for this kind of machine, with the compiler, linker and C library that are installed for it; `host-tuple` is this machine's
-    /// [default: x86-64 and arm64, for glibc 2.31 and newer]
+    /// Build only for this target, with the compiler, linker and C library installed for it; `host-tuple` selects this
+    /// machine [default: x86-64 and arm64, for glibc 2.31 and newer]
     #[arg(long, value_name = "TRIPLE")]
     target: Option<String>,
-    /// Only for this machine's architecture, built as for a release
+    /// Build only for this machine's architecture, in the same way as for a release
     #[arg(long, conflicts_with = "target")]
     this_architecture: bool,
-    /// Then install Xebec in each way there is, into an empty Debian each, and run a pod there
+    /// After building, test each installation method on a fresh Debian system by running a pod
     #[arg(long)]
     check: bool,
-    /// Do not ask before packages are installed
+    /// Install packages without prompting
     #[arg(long)]
     yes: bool,
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Builds and packs, each program as soon as it is there.
+/// Builds the binaries and packages each as soon as it is built.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let host = host_target()?;
-    let here = Platform::of(&host)?;
-    let folder = workspace().join("target/package");
-    std::fs::create_dir_all(&folder).with_context(|| format!("make {}", folder.display()))?;
+    let host_platform = Platform::from_target(&host)?;
+    let dir = workspace().join("target/package");
+    std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
     let (recipes, missing) = recipe::fetch(options, &host)?;
-    let runs_here = recipes.first().is_some_and(|recipe| recipe.platform == here);
-    ensure!(runs_here || !options.check, "--check runs what is packed: it needs a --target that runs here");
+    let runs_here = recipes.first().is_some_and(|recipe| recipe.platform == host_platform);
+    ensure!(
+        runs_here || !options.check,
+        "--check runs the packaged binary, so it needs a --target that runs on this machine"
+    );
     let machines = if options.check {
-        eprintln!("── check: preparing an empty Debian");
-        Some(check::prepare(&folder, options.yes)?)
+        eprintln!("── check: preparing a fresh Debian system");
+        Some(check::prepare(&dir, options.yes)?)
     } else {
         None
     };
 
-    // One that runs here tells the manual and completions of all.
-    let mut speaker = if runs_here { None } else { Some(released(None)?) };
-    let (listed, mut sums) = (folder.join("SHA256SUMS"), String::new());
+    // A binary that runs on this machine generates the man pages and completions for all platforms.
+    let mut host_binary = if runs_here { None } else { Some(release_build(None)?) };
+    let (sums_path, mut sums) = (dir.join("SHA256SUMS"), String::new());
     for recipe in &recipes {
         eprintln!(
             "── build for {}: takes minutes, and the final link-time optimisation prints nothing",
             recipe.platform.0
         );
-        let program = recipe.build()?;
-        let speaker = speaker.get_or_insert_with(|| program.clone());
-        for (name, bytes) in pack(recipe.platform, &program, speaker, &folder)? {
+        let binary = recipe.build()?;
+        let host_binary = host_binary.get_or_insert_with(|| binary.clone());
+        for (name, bytes) in pack(recipe.platform, &binary, host_binary, &dir)? {
             sums += &format!("{}  {name}\n", sha256(&bytes));
-            let path = folder.join(name);
+            let path = dir.join(name);
             write(&path, &bytes)?;
-            tell(&path);
+            print_path(&path);
         }
-        // It fits what is there, even if the next program cannot be built.
-        write(&listed, sums.as_bytes())?;
+        // Write the checksums now, so that they match the files even if the next build fails.
+        write(&sums_path, sums.as_bytes())?;
     }
     if !sums.is_empty() {
-        tell(&listed);
+        print_path(&sums_path);
     }
     if let Some(machines) = machines {
-        check::run(&machines, &folder, here)?;
+        check::run(&machines, &dir, host_platform)?;
     }
-    ensure!(missing.is_empty(), "not packed: {}", missing.join(", "));
+    ensure!(missing.is_empty(), "not packaged: {}", missing.join(", "));
     Ok(())
 }
 
-/// The packages of one program, by their names.
-fn pack(platform: Platform, program: &Path, speaker: &Path, folder: &Path) -> Result<[(String, Vec<u8>); 2]> {
-    let time = time()?;
+/// Returns the file names and contents of the packages for one binary.
+fn pack(platform: Platform, binary: &Path, host_binary: &Path, dir: &Path) -> Result<[(String, Vec<u8>); 2]> {
+    let timestamp = commit_time()?;
     eprintln!("── manual pages and completions for {}", platform.0);
-    let files = contents::files(program, speaker, folder)?;
-    let depends = Needs::of(program)?.packages()?;
+    let files = contents::files(binary, host_binary, dir)?;
+    let depends = RuntimeDeps::from_binary(binary)?.packages()?;
     eprintln!("── compressing the package and the archive for {}", platform.0);
     Ok([
-        (debian::name(VERSION, platform), debian::package(VERSION, platform, &depends, &files, time)?),
-        (archive::name(VERSION, platform), archive::archive(VERSION, platform, &files, time)?),
+        (debian::name(VERSION, platform), debian::package(VERSION, platform, &depends, &files, timestamp)?),
+        (archive::name(VERSION, platform), archive::archive(VERSION, platform, &files, timestamp)?),
     ])
 }
 
@@ -106,13 +110,14 @@ fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     std::fs::write(path, bytes).with_context(|| format!("write {}", path.display()))
 }
 
-fn tell(path: &Path) {
+fn print_path(path: &Path) {
     eprintln!("{}", path.display());
 }
 
-/// Seconds since 1970 of the commit, which all files get.
-fn time() -> Result<u64> {
-    let place = workspace().display().to_string();
-    let told = command::run("git", &["-C", &place, "log", "-1", "--format=%ct"]).context("find the commit's time")?;
-    told.trim().parse().context("read the commit's time")
+/// Returns the commit's Unix time, which is used as the timestamp of all files.
+fn commit_time() -> Result<u64> {
+    let repository = workspace().display().to_string();
+    let output =
+        command::run("git", &["-C", &repository, "log", "-1", "--format=%ct"]).context("find the commit's time")?;
+    output.trim().parse().context("read the commit's time")
 }

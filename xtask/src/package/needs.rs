@@ -1,4 +1,4 @@
-//! What a program needs of the machine that it runs on, as it says itself. binutils read that for every kind of machine.
+//! Determines a binary's runtime dependencies from its ELF headers, which binutils can read for any architecture.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,33 +6,32 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use xebec_integration_tests::command;
 
-/// Libraries, and how new that of C must be.
+/// The required shared libraries and minimum glibc version.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Needs {
+pub(super) struct RuntimeDeps {
     libraries: BTreeSet<String>,
-    /// The second number of glibc's version, 31 for 2.31; 0 if it is linked in.
+    /// The glibc minor version, such as 31 for 2.31; 0 if statically linked.
     pub(super) glibc: u32,
 }
 
-impl Needs {
-    /// Of this program.
-    pub(super) fn of(program: &Path) -> Result<Needs> {
-        let program = program.display().to_string();
-        let words = ["LC_ALL=C", "readelf", "--wide", "--dynamic", "--version-info", &program];
-        command::run("env", &words).map(|told| Needs::read(&told))
+impl RuntimeDeps {
+    pub(super) fn from_binary(binary: &Path) -> Result<RuntimeDeps> {
+        let binary = binary.display().to_string();
+        let arguments = ["LC_ALL=C", "readelf", "--wide", "--dynamic", "--version-info", &binary];
+        command::run("env", &arguments).map(|output| RuntimeDeps::parse(&output))
     }
 
-    fn read(told: &str) -> Needs {
+    fn parse(output: &str) -> RuntimeDeps {
         let library =
             |line: &str| Some(line.split_once("Shared library: [")?.1.trim_end().trim_end_matches(']').to_owned());
         let version = |line: &str| minor(line.split_once("Name: GLIBC_")?.1.split_ascii_whitespace().next()?);
-        Needs {
-            libraries: told.lines().filter_map(library).collect(),
-            glibc: told.lines().filter_map(version).max().unwrap_or_default(),
+        RuntimeDeps {
+            libraries: output.lines().filter_map(library).collect(),
+            glibc: output.lines().filter_map(version).max().unwrap_or_default(),
         }
     }
 
-    /// The packages of Debian that have all this.
+    /// Returns the Debian packages that provide these libraries.
     pub(super) fn packages(&self) -> Result<Vec<String>> {
         let packages: BTreeSet<&str> = self.libraries.iter().map(|library| package(library)).collect::<Result<_>>()?;
         let with_version = |package: &str| match package {
@@ -45,7 +44,7 @@ impl Needs {
 
 fn minor(version: &str) -> Option<u32> {
     match version {
-        // Relocations in a form that 2.36 was the first to read.
+        // DT_RELR relocations, first supported by glibc 2.36.
         "ABI_DT_RELR" => Some(36),
         numbers => numbers.split('.').nth(1)?.parse().ok(),
     }
@@ -57,7 +56,7 @@ fn package(library: &str) -> Result<&'static str> {
         "libc" | "libdl" | "libm" | "libpthread" | "libresolv" | "librt" | "libutil" => Ok("libc6"),
         "libgcc_s" => Ok("libgcc-s1"),
         loader if loader.starts_with("ld-linux") => Ok("libc6"),
-        _ => bail!("the program needs {library}: name its package in xtask/src/package/needs.rs"),
+        _ => bail!("the binary needs {library}: add its package to xtask/src/package/needs.rs"),
     }
 }
 
@@ -65,7 +64,7 @@ fn package(library: &str) -> Result<&'static str> {
 mod tests {
     use super::*;
 
-    const TOLD: &str = "
+    const READELF_OUTPUT: &str = "
  0x0000000000000001 (NEEDED)             Shared library: [libgcc_s.so.1]
  0x0000000000000001 (NEEDED)             Shared library: [libc.so.6]
  0x0000000000000001 (NEEDED)             Shared library: [ld-linux-aarch64.so.1]
@@ -79,23 +78,23 @@ Version needs section '.gnu.version_r' contains 2 entries:
 ";
 
     #[test]
-    fn the_newest_version_counts() {
-        let needs = Needs::read(TOLD);
-        assert_eq!(needs.glibc, 28);
-        assert_eq!(needs.packages().unwrap(), ["libc6 (>= 2.28)", "libgcc-s1"]);
-        let relocated = format!("{TOLD}  0x0060:   Name: GLIBC_ABI_DT_RELR  Flags: none  Version: 5\n");
-        assert_eq!(Needs::read(&relocated).glibc, 36);
+    fn highest_glibc_version_is_required() {
+        let deps = RuntimeDeps::parse(READELF_OUTPUT);
+        assert_eq!(deps.glibc, 28);
+        assert_eq!(deps.packages().unwrap(), ["libc6 (>= 2.28)", "libgcc-s1"]);
+        let relocated = format!("{READELF_OUTPUT}  0x0060:   Name: GLIBC_ABI_DT_RELR  Flags: none  Version: 5\n");
+        assert_eq!(RuntimeDeps::parse(&relocated).glibc, 36);
     }
 
     #[test]
-    fn who_has_all_within_needs_nobody() {
-        let told = "There is no dynamic section in this file.\nNo version information found in this file.\n";
-        assert_eq!(Needs::read(told).packages().unwrap(), [""; 0]);
+    fn static_binary_has_no_dependencies() {
+        let output = "There is no dynamic section in this file.\nNo version information found in this file.\n";
+        assert_eq!(RuntimeDeps::parse(output).packages().unwrap(), [""; 0]);
     }
 
     #[test]
-    fn a_library_that_nobody_knows_is_named() {
-        let needs = Needs::read(" (NEEDED)  Shared library: [libssl.so.3]\n");
-        assert!(needs.packages().unwrap_err().to_string().contains("libssl.so.3"));
+    fn unknown_library_is_named_in_the_error() {
+        let deps = RuntimeDeps::parse(" (NEEDED)  Shared library: [libssl.so.3]\n");
+        assert!(deps.packages().unwrap_err().to_string().contains("libssl.so.3"));
     }
 }

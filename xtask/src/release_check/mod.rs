@@ -1,7 +1,7 @@
-//! `cargo xtask release-check`: every long test, on the binary from the package.
+//! `cargo xtask release-check`: runs all long tests against the packaged binary.
 //!
-//! Results are stored by the package's checksum. A repeated run skips the steps that this package has passed, and another package starts
-//! from the beginning.
+//! Results are stored under the package's checksum. A repeated run skips the steps that this package has passed; a
+//! different package starts from the beginning.
 
 mod results;
 mod steps;
@@ -14,27 +14,27 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use xebec_integration_tests::artifacts::{without_this_package, workspace};
+use xebec_integration_tests::artifacts::{without_cargo_env, workspace};
 use xebec_integration_tests::command;
 
 use crate::checksum::sha256;
 use crate::up::progress::Progress;
 use crate::{package, setup};
 use results::{Outcome, Results};
-use steps::Step;
+use steps::CheckStep;
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Run only the steps whose names start with one of these; the table shows all
+    /// Run only the steps whose names start with one of these prefixes; the table still shows all steps
     #[arg(value_name = "STEP")]
     only: Vec<String>,
     /// The Debian package to check [default: built as by `cargo xtask package --this-architecture`]
     #[arg(long, value_name = "FILE")]
     package: Option<PathBuf>,
-    /// Repeat the steps that have passed too
+    /// Also rerun the steps that have already passed
     #[arg(long)]
     again: bool,
-    /// Do not ask before packages are installed
+    /// Install packages without prompting
     #[arg(long)]
     yes: bool,
 }
@@ -44,7 +44,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
     let steps = steps::all(&steps::releases()?);
     let selected = steps::select(&steps, &options.only)?;
-    // The steps write to their logs, where nobody would see a question.
+    // Install everything now: the steps write to log files, where a prompt would go unseen.
     setup::for_release_check(options.yes)?;
     let package = match &options.package {
         Some(package) => package.canonicalize().with_context(|| format!("find {}", package.display()))?,
@@ -70,7 +70,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Returns the package's binary.
+/// Extracts the package and returns the path of its binary.
 fn unpack(package: &Path, directory: &Path) -> Result<PathBuf> {
     let files = directory.join("files");
     if !files.exists() {
@@ -82,10 +82,10 @@ fn unpack(package: &Path, directory: &Path) -> Result<PathBuf> {
     Ok(files.join("usr/bin/xebec"))
 }
 
-fn execute(step: &Step, package: &Path, binary: &Path, log: &Path) -> Result<Outcome> {
+fn execute(step: &CheckStep, package: &Path, binary: &Path, log: &Path) -> Result<Outcome> {
     let output = File::create(log).with_context(|| format!("create {}", log.display()))?;
     let mut command = step.command(package, binary)?;
-    without_this_package(&mut command).current_dir(workspace()).stdin(Stdio::null());
+    without_cargo_env(&mut command).current_dir(workspace()).stdin(Stdio::null());
     command.stdout(output.try_clone().context("duplicate the log")?).stderr(output);
     let started = Instant::now();
     let status = command.status().with_context(|| format!("start {}", step.name))?;

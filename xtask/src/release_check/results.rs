@@ -1,4 +1,4 @@
-//! The results of one package: a file for each step, so that steps can run in separate processes, and the table of all.
+//! The results for one package: one file per step, so that steps can run in separate processes, and a summary table.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-/// How a step ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Outcome {
     pub(super) passed: bool,
@@ -82,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_has_a_row_for_every_step() {
+    fn table_has_a_row_for_every_step() {
         let table = table(&[("scenarios", Some(PASSED)), ("runtimes", Some(FAILED)), ("vm", None)]);
         let expected = "\
 STEP        RESULT    TIME

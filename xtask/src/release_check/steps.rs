@@ -1,4 +1,4 @@
-//! The steps of the check, and the command of each.
+//! The steps of the release check and their commands.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,10 +6,10 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::artifacts::{BINARY_VARIABLE, workspace};
 
-use crate::tests::ON_A_CLUSTER;
+use crate::tests::SCENARIO_ARGS;
 
 #[derive(Debug)]
-pub(super) struct Step {
+pub(super) struct CheckStep {
     pub(super) name: String,
     action: Action,
 }
@@ -17,31 +17,31 @@ pub(super) struct Step {
 #[derive(Debug)]
 enum Action {
     Scenarios,
-    /// A command of xtask that takes the binary.
+    /// An xtask command that takes the binary.
     OnBinary(String),
-    /// A command of xtask that takes the package.
+    /// An xtask command that takes the package.
     OnPackage(String),
 }
 
-impl Step {
+impl CheckStep {
     pub(super) fn command(&self, package: &Path, binary: &Path) -> Result<Command> {
-        let (words, flag, file) = match &self.action {
-            Action::OnBinary(words) => (words, "--xebec", binary),
-            Action::OnPackage(words) => (words, "--package", package),
+        let (arguments, flag, file) = match &self.action {
+            Action::OnBinary(arguments) => (arguments, "--xebec", binary),
+            Action::OnPackage(arguments) => (arguments, "--package", package),
             Action::Scenarios => {
                 let mut cargo = Command::new("cargo");
-                cargo.args(ON_A_CLUSTER).env(BINARY_VARIABLE, binary);
+                cargo.args(SCENARIO_ARGS).env(BINARY_VARIABLE, binary);
                 return Ok(cargo);
             }
         };
-        // Not its path, which a step's build may replace.
+        // Use /proc/self/exe instead of xtask's path, because a step's build may replace that file.
         let mut xtask = Command::new("/proc/self/exe");
-        xtask.args(words.split(' ')).arg("--yes").arg(flag).arg(file);
+        xtask.args(arguments.split(' ')).arg("--yes").arg(flag).arg(file);
         Ok(xtask)
     }
 }
 
-/// The commits of all releases: each has a directory of its name.
+/// Returns the commits of all releases, which are the directory names in `integration-tests/released`.
 pub(super) fn releases() -> Result<Vec<String>> {
     let directory = workspace().join("integration-tests/released");
     let entries = std::fs::read_dir(&directory).with_context(|| format!("list {}", directory.display()))?;
@@ -53,8 +53,8 @@ pub(super) fn releases() -> Result<Vec<String>> {
     Ok(releases)
 }
 
-pub(super) fn all(releases: &[String]) -> Vec<Step> {
-    let step = |name: &str, action| Step { name: name.to_owned(), action };
+pub(super) fn all(releases: &[String]) -> Vec<CheckStep> {
+    let step = |name: &str, action| CheckStep { name: name.to_owned(), action };
     let mut steps = vec![
         step("scenarios", Action::Scenarios),
         step("conformance", Action::OnBinary("conformance".to_owned())),
@@ -63,7 +63,7 @@ pub(super) fn all(releases: &[String]) -> Vec<Step> {
     for debian in [12, 13] {
         steps.push(step(&format!("vm-debian-{debian}"), Action::OnPackage(format!("vm --debian {debian}"))));
     }
-    // After the virtual machines, whose build of the last release serves here too.
+    // Run after the VM steps, so that their build of the last release is reused.
     for release in releases {
         let upgrade = format!("upgrade --from {release} --back");
         steps.push(step(&format!("upgrade-from-{release}"), Action::OnBinary(upgrade)));
@@ -71,14 +71,15 @@ pub(super) fn all(releases: &[String]) -> Vec<Step> {
     steps
 }
 
-/// The steps whose names start with one of the words, or all.
-pub(super) fn select<'a>(steps: &'a [Step], words: &[String]) -> Result<Vec<&'a Step>> {
+/// Returns the steps whose names start with one of the prefixes, or all steps if none is given.
+pub(super) fn select<'a>(steps: &'a [CheckStep], prefixes: &[String]) -> Result<Vec<&'a CheckStep>> {
     let names: Vec<&str> = steps.iter().map(|step| step.name.as_str()).collect();
-    for word in words {
-        let exists = names.iter().any(|name| name.starts_with(word));
-        ensure!(exists, "there is no step {word:?}; the steps are {}", names.join(", "));
+    for prefix in prefixes {
+        let exists = names.iter().any(|name| name.starts_with(prefix));
+        ensure!(exists, "unknown step {prefix:?}; available steps: {}", names.join(", "));
     }
-    let is_selected = |step: &&Step| words.is_empty() || words.iter().any(|word| step.name.starts_with(word));
+    let is_selected =
+        |step: &&CheckStep| prefixes.is_empty() || prefixes.iter().any(|prefix| step.name.starts_with(prefix));
     Ok(steps.iter().filter(is_selected).collect())
 }
 
@@ -89,10 +90,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steps_are_selected_by_the_start_of_their_names() {
+    fn steps_are_selected_by_name_prefix() {
         let steps = all(&["aaa".to_owned(), "bbb".to_owned()]);
-        let names = |word: &str| -> Result<Vec<&str>> {
-            Ok(select(&steps, &[word.to_owned()])?.iter().map(|step| step.name.as_str()).collect())
+        let names = |prefix: &str| -> Result<Vec<&str>> {
+            Ok(select(&steps, &[prefix.to_owned()])?.iter().map(|step| step.name.as_str()).collect())
         };
         assert_eq!(names("upgrade").unwrap(), ["upgrade-from-aaa", "upgrade-from-bbb"]);
         assert!(names("scenery").unwrap_err().to_string().contains("scenarios, conformance"));
@@ -100,11 +101,11 @@ mod tests {
     }
 
     #[test]
-    fn every_command_of_xtask_is_valid() {
+    fn every_step_is_a_valid_xtask_command() {
         for step in all(&releases().unwrap()).iter().filter(|step| !matches!(step.action, Action::Scenarios)) {
             let command = step.command(Path::new("xebec.deb"), Path::new("xebec")).unwrap();
-            let words = std::iter::once(command.get_program()).chain(command.get_args());
-            if let Err(error) = crate::Arguments::try_parse_from(words) {
+            let arguments = std::iter::once(command.get_program()).chain(command.get_args());
+            if let Err(error) = crate::Arguments::try_parse_from(arguments) {
                 panic!("{}: {error}", step.name);
             }
         }

@@ -1,17 +1,17 @@
-//! The exceptions: each with its reason, none that is not needed, and never more than there were.
+//! Applies the exception list. Every exception must have a reason and be needed, and the list must not grow.
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::{Finding, Tree};
+use super::{Finding, SourceTree};
 
 const FILE: &str = "xtask/tidy-exceptions.toml";
-/// How many there are. Lower it with each that goes; raising it is what review is for.
-const MOST: usize = 0;
+/// The current number of exceptions. Lower it when one is removed; raising it requires review.
+const EXPECTED_COUNT: usize = 0;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct List {
+struct ExceptionList {
     #[serde(default)]
     exception: Vec<Exception>,
 }
@@ -24,29 +24,33 @@ struct Exception {
     reason: String,
 }
 
-/// The findings that no exception covers, and what is wrong with the exceptions themselves.
-pub(super) fn apply(tree: &Tree, findings: Vec<Finding>) -> Result<Vec<Finding>> {
+/// Returns the findings that no exception covers, plus any problems with the exceptions themselves.
+pub(super) fn apply(tree: &SourceTree, findings: Vec<Finding>) -> Result<Vec<Finding>> {
     let text = tree.files.iter().find(|file| file.path == FILE).map(|file| file.text.as_str()).unwrap_or_default();
-    let list: List = toml::from_str(text).with_context(|| format!("read {FILE}"))?;
-    Ok(filter(&list, findings, MOST))
+    let list: ExceptionList = toml::from_str(text).with_context(|| format!("read {FILE}"))?;
+    Ok(filter(&list, findings, EXPECTED_COUNT))
 }
 
-fn filter(list: &List, findings: Vec<Finding>, most: usize) -> Vec<Finding> {
+fn filter(list: &ExceptionList, findings: Vec<Finding>, expected_count: usize) -> Vec<Finding> {
     let problem = |problem: String| Finding { rule: "exceptions", path: FILE.to_owned(), problem };
-    let covers = |one: &Exception, found: &Finding| one.rule == found.rule && one.path == found.path;
-    let unneeded = list.exception.iter().filter(|one| !findings.iter().any(|found| covers(one, found)));
-    let mut left: Vec<_> =
-        unneeded.map(|one| problem(format!("{} in {} is no longer needed; remove it", one.rule, one.path))).collect();
-    let unexplained = list.exception.iter().filter(|one| one.reason.trim().is_empty());
-    left.extend(unexplained.map(|one| problem(format!("{} in {} has no reason", one.rule, one.path))));
-    if list.exception.len() != most {
-        left.push(problem(format!(
-            "{} exceptions, and {most} are counted in exceptions.rs; the list may only shrink",
+    let covers = |exception: &Exception, found: &Finding| exception.rule == found.rule && exception.path == found.path;
+    let unneeded = list.exception.iter().filter(|exception| !findings.iter().any(|found| covers(exception, found)));
+    let mut remaining: Vec<_> = unneeded
+        .map(|exception| problem(format!("{} in {} is no longer needed; remove it", exception.rule, exception.path)))
+        .collect();
+    let unexplained = list.exception.iter().filter(|exception| exception.reason.trim().is_empty());
+    remaining.extend(
+        unexplained.map(|exception| problem(format!("{} in {} has no reason", exception.rule, exception.path))),
+    );
+    if list.exception.len() != expected_count {
+        remaining.push(problem(format!(
+            "found {} exceptions, but exceptions.rs expects {expected_count}; the list may only shrink",
             list.exception.len()
         )));
     }
-    left.extend(findings.into_iter().filter(|found| !list.exception.iter().any(|one| covers(one, found))));
-    left
+    remaining
+        .extend(findings.into_iter().filter(|found| !list.exception.iter().any(|exception| covers(exception, found))));
+    remaining
 }
 
 #[cfg(test)]
@@ -57,8 +61,8 @@ mod tests {
         Finding { rule: "length", path: "a.rs".to_owned(), problem: "long".to_owned() }
     }
 
-    fn list(path: &str) -> List {
-        List {
+    fn list(path: &str) -> ExceptionList {
+        ExceptionList {
             exception: vec![Exception { rule: "length".to_owned(), path: path.to_owned(), reason: "old".to_owned() }],
         }
     }
@@ -69,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_that_is_not_needed_or_not_counted_is_an_error() {
+    fn unneeded_or_uncounted_exception_is_an_error() {
         assert_eq!(filter(&list("b.rs"), vec![found()], 1).len(), 2);
         assert_eq!(filter(&list("a.rs"), vec![found()], 0).len(), 1);
     }

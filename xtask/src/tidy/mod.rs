@@ -1,52 +1,56 @@
-//! `tidy`: what compilers cannot check, one rule a file.
+//! `tidy`: checks that the compiler cannot do, one rule per file.
 //!
-//! A rule looks at the tree and returns what is wrong with it. What a rule must overlook for a reason stands in
-//! `tidy-exceptions.toml`; that list may only shrink: an exception that is no longer needed is an error too, and so is one more
-//! than there were.
+//! A rule inspects the source tree and returns its findings. Justified exceptions are listed in `tidy-exceptions.toml`.
+//! That list may only shrink: both an unneeded exception and an additional one are errors.
 
+mod crate_layers;
+mod directory_size;
 mod exceptions;
-mod floors;
 mod fuzz_imports;
-mod layers;
 mod lengths;
+mod links;
 mod markers;
 mod module_docs;
+mod module_layers;
 mod paths;
 mod thresholds;
 mod tree;
+mod vocabulary;
 
 use anyhow::{Result, bail};
+use tree::SourceTree;
 
-use tree::Tree;
-
-/// Something wrong.
+/// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Finding {
     /// The rule's name.
     pub(crate) rule: &'static str,
-    /// The file, from the workspace's root.
+    /// The file's path, relative to the workspace root.
     pub(crate) path: String,
-    /// What, and what to do.
+    /// What is wrong and how to fix it.
     pub(crate) problem: String,
 }
 
-/// Looks at a whole tree.
-type Rule = fn(&Tree) -> Result<Vec<Finding>>;
+/// A check over the whole source tree.
+type TidyRule = fn(&SourceTree) -> Result<Vec<Finding>>;
 
-const RULES: [Rule; 8] = [
-    floors::check,
+const RULES: [TidyRule; 11] = [
+    crate_layers::check,
+    directory_size::check,
     fuzz_imports::check,
-    layers::check,
     lengths::check,
+    links::check,
     markers::check,
     module_docs::check,
+    module_layers::check,
     paths::check,
     thresholds::check,
+    vocabulary::check,
 ];
 
 /// Checks the workspace.
 pub(crate) fn run() -> Result<()> {
-    let tree = Tree::read(&xebec_integration_tests::artifacts::workspace())?;
+    let tree = SourceTree::read(&xebec_integration_tests::artifacts::workspace())?;
     let mut findings = Vec::new();
     for rule in RULES {
         findings.extend(rule(&tree)?);
@@ -57,8 +61,8 @@ pub(crate) fn run() -> Result<()> {
         eprintln!("{}: {} [{}]", finding.path, finding.problem, finding.rule);
     }
     if findings.is_empty() {
-        eprintln!("── tidy: good, {} files", tree.files.len());
+        eprintln!("── tidy: ok, {} files", tree.files.len());
         return Ok(());
     }
-    bail!("tidy found {} things", findings.len())
+    bail!("tidy found {} problems", findings.len())
 }

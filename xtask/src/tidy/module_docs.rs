@@ -1,23 +1,25 @@
-//! Every module opens with why it exists.
+//! Requires every module to start with a doc comment that explains its purpose.
 
 use anyhow::Result;
 
-use super::{Finding, Tree};
+use super::{Finding, SourceTree};
 
-/// Shorter than this, a sentence says nothing.
-const SHORTEST: usize = 10;
+/// Minimum length of the first line; anything shorter is not informative.
+const MIN_LENGTH: usize = 10;
 
-pub(super) fn check(tree: &Tree) -> Result<Vec<Finding>> {
-    // Unit tests in a file of their own are explained by the module they test.
-    let modules = tree.rust().filter(|file| !file.path.ends_with("tests.rs"));
-    let silent = modules.filter(|file| !explains(&file.text));
-    let problem = "opens without a `//!` that says why this module exists".to_owned();
-    Ok(silent.map(|file| Finding { rule: "module-docs", path: file.path.clone(), problem: problem.clone() }).collect())
+pub(super) fn check(tree: &SourceTree) -> Result<Vec<Finding>> {
+    // A separate unit test file is explained by the module that it tests.
+    let modules = tree.rust_files().filter(|file| !file.path.ends_with("tests.rs"));
+    let undocumented = modules.filter(|file| !has_module_doc(&file.text));
+    let problem = "does not start with a `//!` comment that explains the module's purpose".to_owned();
+    Ok(undocumented
+        .map(|file| Finding { rule: "module-docs", path: file.path.clone(), problem: problem.clone() })
+        .collect())
 }
 
-fn explains(text: &str) -> bool {
+fn has_module_doc(text: &str) -> bool {
     let first = text.lines().find(|line| !line.trim().is_empty() && !line.starts_with("#!["));
-    first.and_then(|line| line.strip_prefix("//!")).is_some_and(|said| said.trim().len() >= SHORTEST)
+    first.and_then(|line| line.strip_prefix("//!")).is_some_and(|doc| doc.trim().len() >= MIN_LENGTH)
 }
 
 #[cfg(test)]
@@ -25,10 +27,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sentence_is_asked_for_and_attributes_may_stand_before_it() {
-        assert!(explains("//! Where the anchors are kept.\n"));
-        assert!(explains("#![allow(x)]\n//! Where the anchors are kept.\n"));
-        assert!(!explains("//! Anchor.\n"));
-        assert!(!explains("use std::io;\n//! Where the anchors are kept.\n"));
+    fn module_doc_is_required_and_may_follow_attributes() {
+        assert!(has_module_doc("//! Where the anchors are kept.\n"));
+        assert!(has_module_doc("#![allow(x)]\n//! Where the anchors are kept.\n"));
+        assert!(!has_module_doc("//! Anchor.\n"));
+        assert!(!has_module_doc("use std::io;\n//! Where the anchors are kept.\n"));
     }
 }

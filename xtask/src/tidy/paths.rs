@@ -1,12 +1,12 @@
-//! Nothing in the tree depends on the machine it was written on.
+//! Rejects paths and hosts that are specific to a developer's machine.
 
 use anyhow::Result;
 
-use super::tree::File;
-use super::{Finding, Tree};
+use super::tree::SourceFile;
+use super::{Finding, SourceTree};
 
-/// Split, so that this file does not find itself.
-const FOREIGN: [&str; 6] = [
+/// Each pattern is split so that this file does not match itself.
+const MACHINE_SPECIFIC: [&str; 6] = [
     concat!("/wo", "rk/"),
     concat!("/ro", "ot/"),
     concat!("/ho", "me/"),
@@ -15,27 +15,28 @@ const FOREIGN: [&str; 6] = [
     concat!("pypi", ".org"),
 ];
 
-pub(super) fn check(tree: &Tree) -> Result<Vec<Finding>> {
-    let written = tree.files.iter().filter(|file| !file.path.ends_with("Cargo.lock"));
-    Ok(written.flat_map(find).collect())
+pub(super) fn check(tree: &SourceTree) -> Result<Vec<Finding>> {
+    let handwritten = tree.files.iter().filter(|file| !file.path.ends_with("Cargo.lock"));
+    Ok(handwritten.flat_map(find).collect())
 }
 
-fn find(file: &File) -> Vec<Finding> {
+fn find(file: &SourceFile) -> Vec<Finding> {
     let lines = file.text.lines().enumerate();
-    let foreign =
-        lines.filter_map(|(index, line)| FOREIGN.iter().find(|path| holds(line, path)).map(|path| (index, path)));
+    let matches = lines.filter_map(|(index, line)| {
+        MACHINE_SPECIFIC.iter().find(|path| contains_path(line, path)).map(|path| (index, path))
+    });
     let finding = |(index, path): (usize, &&str)| Finding {
         rule: "paths",
         path: file.path.clone(),
-        problem: format!("line {} names {path:?}, which other machines do not have", index + 1),
+        problem: format!("line {} contains {path:?}, which may not be available on other machines", index + 1),
     };
-    foreign.map(finding).collect()
+    matches.map(finding).collect()
 }
 
-/// At the start of a path, not in the middle of one, nor after a placeholder.
-fn holds(line: &str, path: &str) -> bool {
-    let is_part = |letter: char| letter.is_alphanumeric() || "._-*}".contains(letter);
-    line.match_indices(path).any(|(start, _)| !line[..start].chars().next_back().is_some_and(is_part))
+/// Whether the pattern occurs at the start of a path, rather than in the middle of one or after a placeholder.
+fn contains_path(line: &str, path: &str) -> bool {
+    let is_path_char = |letter: char| letter.is_alphanumeric() || "._-*}".contains(letter);
+    line.match_indices(path).any(|(start, _)| !line[..start].chars().next_back().is_some_and(is_path_char))
 }
 
 #[cfg(test)]
@@ -43,9 +44,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_start_of_a_path_counts() {
-        assert!(holds(&format!("cd {}x", FOREIGN[0]), FOREIGN[0]));
-        assert!(!holds(&format!("src{}x", FOREIGN[0]), FOREIGN[0]));
-        assert!(!holds(&format!("/proc/{{process}}{}x", FOREIGN[1]), FOREIGN[1]));
+    fn only_the_start_of_a_path_matches() {
+        assert!(contains_path(&format!("cd {}x", MACHINE_SPECIFIC[0]), MACHINE_SPECIFIC[0]));
+        assert!(!contains_path(&format!("src{}x", MACHINE_SPECIFIC[0]), MACHINE_SPECIFIC[0]));
+        assert!(!contains_path(&format!("/proc/{{process}}{}x", MACHINE_SPECIFIC[1]), MACHINE_SPECIFIC[1]));
     }
 }

@@ -1,17 +1,18 @@
-//! Every `clippy.toml` has the thresholds of the root's: a nested one replaces it whole, and would loosen them silently.
+//! Every `clippy.toml` must have the same thresholds as the root one: a nested file replaces it entirely and would
+//! silently loosen them.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 
-use super::tree::File;
-use super::{Finding, Tree};
+use super::tree::SourceFile;
+use super::{Finding, SourceTree};
 
 type Thresholds = BTreeMap<String, toml::Value>;
 
-pub(super) fn check(tree: &Tree) -> Result<Vec<Finding>> {
+pub(super) fn check(tree: &SourceTree) -> Result<Vec<Finding>> {
     let files: Vec<_> = tree.files.iter().filter(|file| file.path.rsplit('/').next() == Some("clippy.toml")).collect();
-    let root = files.iter().find(|file| file.path == "clippy.toml").context("the workspace has a clippy.toml")?;
+    let root = files.iter().find(|file| file.path == "clippy.toml").context("the workspace has no clippy.toml")?;
     let expected = thresholds(root)?;
     let mut findings = Vec::new();
     for file in files {
@@ -23,7 +24,7 @@ pub(super) fn check(tree: &Tree) -> Result<Vec<Finding>> {
     Ok(findings)
 }
 
-fn thresholds(file: &File) -> Result<Thresholds> {
+fn thresholds(file: &SourceFile) -> Result<Thresholds> {
     let table: Thresholds = toml::from_str(&file.text).with_context(|| format!("read {}", file.path))?;
     Ok(table.into_iter().filter(|(key, _)| key.ends_with("-threshold")).collect())
 }

@@ -1,4 +1,4 @@
-//! The files of the workspace: those that git knows or would take.
+//! The files of the workspace: those that git tracks, and untracked ones that it does not ignore.
 
 use std::path::{Path, PathBuf};
 
@@ -6,50 +6,47 @@ use anyhow::{Context, Result};
 use xebec_integration_tests::command;
 
 /// All text files.
-pub(crate) struct Tree {
-    /// The workspace's root.
+pub(crate) struct SourceTree {
     pub(crate) root: PathBuf,
     /// Sorted by path.
-    pub(crate) files: Vec<File>,
+    pub(crate) files: Vec<SourceFile>,
 }
 
-/// One file.
-pub(crate) struct File {
-    /// From the root, with slashes.
+pub(crate) struct SourceFile {
+    /// Relative to the workspace root, with forward slashes.
     pub(crate) path: String,
-    /// All of it.
     pub(crate) text: String,
 }
 
-impl Tree {
-    /// Reads them; what is not UTF-8 is no text and is left out.
-    pub(crate) fn read(root: &Path) -> Result<Tree> {
-        let folder = root.display().to_string();
-        let listed = command::run("git", &["-C", &folder, "ls-files", "--cached", "--others", "--exclude-standard"])?;
+impl SourceTree {
+    /// Reads all files, skipping those that are not UTF-8.
+    pub(crate) fn read(root: &Path) -> Result<SourceTree> {
+        let dir = root.display().to_string();
+        let listed = command::run("git", &["-C", &dir, "ls-files", "--cached", "--others", "--exclude-standard"])?;
         let mut files = Vec::new();
         for path in listed.lines().filter(|path| root.join(path).is_file()) {
             let bytes = std::fs::read(root.join(path)).with_context(|| format!("read {path}"))?;
             if let Ok(text) = String::from_utf8(bytes) {
-                files.push(File { path: path.to_owned(), text });
+                files.push(SourceFile { path: path.to_owned(), text });
             }
         }
-        Ok(Tree { root: root.to_owned(), files })
+        Ok(SourceTree { root: root.to_owned(), files })
     }
 
-    /// Rust sources.
-    pub(crate) fn rust(&self) -> impl Iterator<Item = &File> {
+    /// Returns the Rust source files.
+    pub(crate) fn rust_files(&self) -> impl Iterator<Item = &SourceFile> {
         self.files.iter().filter(|file| file.path.ends_with(".rs"))
     }
 }
 
-impl File {
-    /// Whether all of it is test code.
+impl SourceFile {
+    /// Whether the whole file is test code.
     pub(crate) fn is_test(&self) -> bool {
         let name = self.path.rsplit('/').next().unwrap_or_default();
-        self.path.split('/').any(|folder| ["tests", "testdata", "benches"].contains(&folder)) || name == "tests.rs"
+        self.path.split('/').any(|dir| ["tests", "testdata", "benches"].contains(&dir)) || name == "tests.rs"
     }
 
-    /// The lines before the unit tests, which stand at the end of a file.
+    /// Returns the number of lines before the unit tests, which are at the end of a file.
     pub(crate) fn lines_outside_tests(&self) -> usize {
         let marker = "#[cfg(test)]\nmod ";
         let code = self.text.find(marker).map_or(self.text.as_str(), |start| &self.text[..start]);
@@ -64,7 +61,7 @@ mod tests {
     #[test]
     fn unit_tests_do_not_count_as_code() {
         let text = "//! Why.\nfn f() {}\n\n#[cfg(test)]\nmod tests {\n}\n".to_owned();
-        let file = File { path: "a/src/b.rs".to_owned(), text };
+        let file = SourceFile { path: "a/src/b.rs".to_owned(), text };
         assert_eq!(file.lines_outside_tests(), 2);
         assert!(!file.is_test());
     }

@@ -1,4 +1,4 @@
-//! `up` and `down`: the whole ship on one machine, for a first look.
+//! `up` and `down`: a complete demo cluster on one machine.
 
 pub(crate) mod progress;
 pub(crate) mod signals;
@@ -8,22 +8,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use xebec_integration_tests::artifacts::{self, Profile, workspace};
-use xebec_integration_tests::cluster::{Cluster, START};
-use xebec_integration_tests::hosts::{self, Plan};
-use xebec_integration_tests::{cleanup, plans, shop, wait};
-
 use progress::Progress;
 use signals::Signals;
+use xebec_integration_tests::artifacts::{self, Profile, workspace};
+use xebec_integration_tests::cluster::{Cluster, START_TIMEOUT};
+use xebec_integration_tests::hosts::{self, ClusterPlan};
+use xebec_integration_tests::{cleanup, plans, shop, wait};
 
-/// Six small pods from images that are there already; the deadline is for machines with other things to do.
-const SHOP: Duration = Duration::from_secs(120);
-/// As `xebec server` allots them.
-const SERVICES: &str = "10.43.0.0/16";
-/// Visits before the shop counts as open.
-const VISITS: usize = 24;
+/// Timeout for six small pods whose images are already present. Generous, to allow for a busy machine.
+const SHOP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The Service CIDR that `xebec server` uses.
+const SERVICE_CIDR: &str = "10.43.0.0/16";
+/// Number of requests that must succeed through each worker before the shop counts as ready.
+const CHECK_REQUESTS: usize = 24;
 
-/// Builds, starts, opens the shop, shows the way round, and stays until Ctrl-C, or with `once` not at all.
+/// Builds and starts the cluster, deploys the shop, prints example commands, and runs until Ctrl-C. With `once`, it
+/// stops immediately.
 pub(crate) fn run(profile: Profile, once: bool) -> Result<()> {
     ensure!(
         nix::unistd::geteuid().is_root(),
@@ -34,25 +34,25 @@ pub(crate) fn run(profile: Profile, once: bool) -> Result<()> {
     let artifacts = artifacts::build(profile)?;
     let signals = Signals::catch()?;
     let plan = plans::up();
-    progress.step("making hosts: network namespaces on a bridge");
+    progress.step("creating hosts: network namespaces on a bridge");
     let mut cluster = Cluster::prepare(plan.clone(), artifacts)?;
-    let opened = open(&mut cluster, &progress);
-    let outcome = opened.and_then(|()| stay(&cluster, &progress, &signals, once));
-    leave(cluster, &plan, &progress, outcome)
+    let started = start_cluster_and_shop(&mut cluster, &progress);
+    let outcome = started.and_then(|()| run_until_interrupted(&cluster, &progress, &signals, once));
+    shut_down(cluster, &plan, &progress, outcome)
 }
 
-/// Removes what a killed run left, of whichever plan.
+/// Removes everything left behind by a killed run of any plan.
 pub(crate) fn down() -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "removing namespaces and containers needs root");
     for plan in plans::all() {
-        cleanup::refuse_if_owned(&plan)?;
+        cleanup::ensure_not_in_use(&plan)?;
         cleanup::remove_everything(&plan)?;
     }
-    eprintln!("Nothing is left.");
+    eprintln!("Cleanup complete.");
     Ok(())
 }
 
-fn open(cluster: &mut Cluster, progress: &Progress) -> Result<()> {
+fn start_cluster_and_shop(cluster: &mut Cluster, progress: &Progress) -> Result<()> {
     for index in 1..=cluster.plan.masters {
         progress.step(&format!("starting master m{index}"));
         cluster.add_master()?;
@@ -61,32 +61,32 @@ fn open(cluster: &mut Cluster, progress: &Progress) -> Result<()> {
         progress.step(&format!("starting worker w{index}"));
         cluster.add_worker()?;
     }
-    cluster.wait_until_nodes_are_ready(START)?;
+    cluster.wait_until_nodes_are_ready(START_TIMEOUT)?;
     cluster.allow_ingress_proxy()?;
-    progress.step("opening the shop");
+    progress.step("deploying the shop");
     let client = cluster.client();
-    shop::open(&client)?;
-    shop::wait_until_ready(&client, SHOP)?;
-    progress.step("visiting the shop");
-    visit(cluster)
+    shop::deploy(&client)?;
+    shop::wait_until_ready(&client, SHOP_TIMEOUT)?;
+    progress.step("sending requests to the shop");
+    check_shop(cluster)
 }
 
-/// Through each worker's door, until each has led to a till.
-fn visit(cluster: &Cluster) -> Result<()> {
+/// Sends requests through each worker's NodePort until every worker routes them to a shop pod.
+fn check_shop(cluster: &Cluster) -> Result<()> {
     for worker in &cluster.workers {
-        let door = worker.host.address;
-        let what = format!("the shop to answer at {}", worker.host.name);
-        wait::until(&what, START, || shop::visit_node(door))?;
-        for _ in 0..VISITS {
-            shop::visit_node(door).context("a visitor was turned away")?;
+        let node_address = worker.host.address;
+        let description = format!("the shop to respond on {}", worker.host.name);
+        wait::until(&description, START_TIMEOUT, || shop::get_via_node_port(node_address))?;
+        for _ in 0..CHECK_REQUESTS {
+            shop::get_via_node_port(node_address).context("a request to the shop failed")?;
         }
     }
-    // So that this machine reaches services by their own addresses too.
-    hosts::route_through(&cluster.plan, SERVICES, &cluster.workers[0].host)
+    // Add a route so that this machine can also reach Services by their cluster IPs.
+    hosts::route_through(&cluster.plan, SERVICE_CIDR, &cluster.workers[0].host)
 }
 
-fn stay(cluster: &Cluster, progress: &Progress, signals: &Signals, once: bool) -> Result<()> {
-    progress.step("the shop is open");
+fn run_until_interrupted(cluster: &Cluster, progress: &Progress, signals: &Signals, once: bool) -> Result<()> {
+    progress.step("the shop is ready");
     eprintln!("{}", tour::text(cluster)?);
     if !once {
         signals.wait();
@@ -94,27 +94,27 @@ fn stay(cluster: &Cluster, progress: &Progress, signals: &Signals, once: bool) -
     Ok(())
 }
 
-/// Stops everything, whatever came before; the logs of a failure are kept.
-fn leave(cluster: Cluster, plan: &Plan, progress: &Progress, outcome: Result<()>) -> Result<()> {
+/// Stops everything regardless of the outcome, and saves the logs after a failure.
+fn shut_down(cluster: Cluster, plan: &ClusterPlan, progress: &Progress, outcome: Result<()>) -> Result<()> {
     let outcome = match outcome {
         Err(error) if wait::is_interrupted() => Err(error),
         Err(error) => {
             let logs = save_logs(plan)?;
             Err(error.context(format!("the cluster did not come up; its logs are in {}", logs.display())))
         }
-        good => good,
+        success => success,
     };
     wait::resume();
     progress.step("stopping everything");
     match cluster.stop() {
-        Ok(()) => progress.step("stopped; nothing is left"),
-        Err(error) => eprintln!("not everything could be stopped: {error:#}\n`cargo xtask down` tries again"),
+        Ok(()) => progress.step("stopped and cleaned up"),
+        Err(error) => eprintln!("failed to stop everything: {error:#}\nrun `cargo xtask down` to retry"),
     }
     outcome
 }
 
-fn save_logs(plan: &Plan) -> Result<PathBuf> {
-    let folder = workspace().join("target").join(format!("{}-logs", plan.prefix));
-    xebec_integration_tests::record::save_logs(&plan.directory(), &folder)?;
-    Ok(folder)
+fn save_logs(plan: &ClusterPlan) -> Result<PathBuf> {
+    let dir = workspace().join("target").join(format!("{}-logs", plan.prefix));
+    xebec_integration_tests::hosts::record::save_logs(&plan.directory(), &dir)?;
+    Ok(dir)
 }

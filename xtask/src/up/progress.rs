@@ -1,8 +1,7 @@
-//! What happens now, and how long it took to get here.
+//! Prints progress messages with the elapsed time.
 
 use std::time::Instant;
 
-/// A clock that speaks.
 pub(crate) struct Progress {
     started: Instant,
 }
@@ -12,7 +11,7 @@ impl Progress {
         Progress { started: Instant::now() }
     }
 
-    pub(crate) fn step(&self, what: &str) {
-        eprintln!("[{:6.1} s] {what}", self.started.elapsed().as_secs_f64());
+    pub(crate) fn step(&self, message: &str) {
+        eprintln!("[{:6.1} s] {message}", self.started.elapsed().as_secs_f64());
     }
 }

@@ -1,31 +1,31 @@
-//! Ctrl-C: waits end at once, and everything that was started is stopped in order.
+//! Ctrl-C handling: interrupts all waits, so that everything that was started can shut down in order.
 
 use std::sync::mpsc::{Receiver, channel};
 
 use anyhow::{Context, Result};
 use xebec_integration_tests::wait;
 
-/// The signals that ask us to stop (SIGINT, SIGTERM, SIGHUP), from `catch` on.
+/// Receives the termination signals (SIGINT, SIGTERM, SIGHUP) that arrive after `catch`.
 pub(crate) struct Signals {
-    asked: Receiver<()>,
+    receiver: Receiver<()>,
 }
 
 impl Signals {
-    /// They are handled, not blocked: a mask would be inherited by every program started from here.
+    /// Installs a handler. Blocking the signals would not work, because child processes inherit the signal mask.
     pub(crate) fn catch() -> Result<Signals> {
-        let (ask, asked) = channel();
+        let (sender, receiver) = channel();
         ctrlc::set_handler(move || {
             wait::interrupt();
-            // Nobody may be waiting any more; then there is nobody to tell.
-            ask.send(()).unwrap_or_default();
+            // Ignore errors: the receiver may have been dropped.
+            sender.send(()).unwrap_or_default();
         })
         .context("handle signals")?;
-        Ok(Signals { asked })
+        Ok(Signals { receiver })
     }
 
-    /// Returns when one has come.
+    /// Blocks until a signal has arrived.
     pub(crate) fn wait(&self) {
         // The sender lives as long as the process, so this is never an error.
-        self.asked.recv().unwrap_or_default();
+        self.receiver.recv().unwrap_or_default();
     }
 }

@@ -1,14 +1,14 @@
-//! Which checks each boot must report, and what the console says about them.
+//! The checks expected in each boot, and parsing of their results from the console output.
 
 use anyhow::{Result, bail};
 use xebec_integration_tests::wait::PermanentError;
 
 /// Lines of `BOOT CHECK`, in order. The machine reads the same file.
 const CHECKS: &str = include_str!("../../../integration-tests/vm/guest/checks.txt");
-/// How many lines of a failed check's output its error repeats.
+/// Number of lines of a failed check's output to include in the error.
 const QUOTED_LINES: usize = 30;
 
-/// The time between two starts of the machine.
+/// One boot of the machine and the checks that run in it.
 pub(super) struct Boot<'a> {
     pub(super) name: &'a str,
     pub(super) checks: Vec<&'a str>,
@@ -23,14 +23,14 @@ impl Boot<'_> {
 
 pub(super) fn boots() -> Vec<Boot<'static>> {
     let lines: Vec<(&str, &str)> = CHECKS.lines().filter_map(|line| line.split_once(' ')).collect();
-    let groups = lines.chunk_by(|one, next| one.0 == next.0);
+    let groups = lines.chunk_by(|previous, next| previous.0 == next.0);
     groups.map(|group| Boot { name: group[0].0, checks: group.iter().map(|line| line.1).collect() }).collect()
 }
 
 /// Succeeds once the check has passed. The error is permanent if it has failed, or can no longer be reported.
 pub(super) fn passed(console: &str, check: &str, is_running: bool) -> Result<()> {
     let lines: Vec<&str> = console.lines().map(str::trim_end).collect();
-    // A result may follow output that lacks its line end.
+    // A result may follow output that has no trailing newline.
     let position = |result: &str| lines.iter().position(|line| line.ends_with(result));
     if position(&format!("@@ passed {check}")).is_some() {
         return Ok(());
@@ -52,26 +52,26 @@ mod tests {
 
     const FUNCTIONS: &str = include_str!("../../../integration-tests/vm/guest/checks.sh");
 
-    /// The error, and whether it is permanent.
+    /// Returns the error message and whether the error is permanent.
     fn error(console: &str, is_running: bool) -> (String, bool) {
         let error = passed(console, "limits", is_running).unwrap_err();
         (error.to_string(), error.is::<PermanentError>())
     }
 
     #[test]
-    fn a_check_passes_only_by_its_own_result_line() {
+    fn check_passes_only_by_its_own_result_line() {
         passed("no line end@@ passed limits\r\n", "limits", false).unwrap();
         assert!(!error("@@ passed limits_of_swap\r\n@@ passed no_limits\r\n", true).1);
     }
 
     #[test]
-    fn a_failure_quotes_the_output_of_the_check() {
+    fn failure_quotes_the_output_of_the_check() {
         let console = "max instead of 5\r\n@@ diagnostics\r\njournal\r\n@@ failed limits\r\n";
         assert_eq!(error(console, true), ("limits failed:\nmax instead of 5".to_owned(), true));
     }
 
     #[test]
-    fn a_missing_result_is_a_failure() {
+    fn missing_result_is_a_failure() {
         assert_eq!(
             error("@@ passed other\n@@ done\n", true),
             ("limits was not run:\n@@ passed other".to_owned(), true)
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_readme_has_the_commands_that_the_checks_take_from_it() {
+    fn readme_contains_the_commands_that_the_checks_run() {
         let readme = include_str!("../../../README.md");
         let block = readme.split("```").skip(1).step_by(2).find(|block| block.contains("XEBEC_TOKEN=")).unwrap();
         let calls = ["readme '", "readme_line '"].into_iter().flat_map(|call| FUNCTIONS.split(call).skip(1));

@@ -11,7 +11,7 @@ use xebec_integration_tests::images::{self, Image};
 use super::EARLIER_RELEASE;
 use crate::checksum::sha256;
 
-/// What the README's `--image=busybox` stands for.
+/// The full image name for the README's `--image=busybox`.
 const BUSYBOX: &str = "docker.io/library/busybox:latest";
 
 /// The files that QEMU is started with.
@@ -22,8 +22,8 @@ pub(super) struct Disks {
 }
 
 impl Disks {
-    /// Makes them in `directory`, replacing those of an earlier run.
-    pub(super) fn make(
+    /// Creates the disks in `directory`, replacing those of an earlier run.
+    pub(super) fn create(
         directory: &Path,
         codename: &str,
         mirror: &str,
@@ -53,12 +53,12 @@ pub(super) fn check_mirror(codename: &str, mirror: &str) -> Result<()> {
     command::run("mmdebstrap", &["--simulate", "--variant=apt", codename, "/dev/null", &source]).map(drop)
 }
 
-/// It is made again when its script has changed.
+/// Returns the cached base image, rebuilding it if its script has changed.
 fn base_image(directory: &Path, codename: &str, mirror: &str) -> Result<PathBuf> {
     let (script, disk, stamp) = (script("image.sh"), directory.join("disk.raw"), directory.join("disk.sha256"));
     let checksum = sha256(&std::fs::read(&script).with_context(|| format!("read {}", script.display()))?);
     if !disk.exists() || std::fs::read_to_string(&stamp).unwrap_or_default() != checksum {
-        // In a mount namespace, so that no mount stays if it is killed.
+        // Use a mount namespace, so that no mounts are left behind if the script is killed.
         let unshare = ["--mount", "bash"].map(OsStr::new);
         let arguments = [script.as_os_str(), OsStr::new(codename), OsStr::new(mirror), directory.as_os_str()];
         command::run("unshare", &[unshare.as_slice(), arguments.as_slice()].concat())?;

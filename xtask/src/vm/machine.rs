@@ -8,11 +8,11 @@ use anyhow::{Context, Result};
 
 use super::disks::Disks;
 
-/// A reboot ends QEMU, so that the next boot gets its own kernel command line.
-const HARDWARE: &str = "-accel tcg -smp 1 -m 2048 -nodefaults -display none -nic none -no-reboot -serial stdio \
+/// A reboot makes QEMU exit, so that the next boot gets its own kernel command line.
+const QEMU_OPTIONS: &str = "-accel tcg -smp 1 -m 2048 -nodefaults -display none -nic none -no-reboot -serial stdio \
     -device nvme,drive=root,serial=root";
-/// Only fatal messages of the kernel reach the console; others could split the line of a result.
-const KERNEL: &str = "root=/dev/nvme0n1 rw console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off";
+/// Only fatal kernel messages reach the console; others could split a result line.
+const KERNEL_COMMAND_LINE: &str = "root=/dev/nvme0n1 rw console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off";
 
 /// A running machine.
 pub(super) struct Machine {
@@ -21,15 +21,15 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Starts it for the checks of `boot`. Its console and QEMU's own errors are written to `log`.
+    /// Starts the machine for the checks of `boot`. Its console and QEMU's own errors are written to `log`.
     pub(super) fn boot(disks: &Disks, boot: &str, log: &Path) -> Result<Machine> {
         let console = File::create(log).with_context(|| format!("write {}", log.display()))?;
         let errors = console.try_clone().with_context(|| format!("write {}", log.display()))?;
         // The kernel kills QEMU when this thread ends, however that happens.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "qemu-system-x86_64"]).args(HARDWARE.split_whitespace());
-        command.arg("-kernel").arg(&disks.kernel).arg("-append").arg(format!("{KERNEL} checks={boot}"));
-        // A power cut kills only QEMU, so what the machine has flushed need not reach the host's disk.
+        command.args(["--pdeathsig", "KILL", "qemu-system-x86_64"]).args(QEMU_OPTIONS.split_whitespace());
+        command.arg("-kernel").arg(&disks.kernel).arg("-append").arg(format!("{KERNEL_COMMAND_LINE} checks={boot}"));
+        // A power cut kills only QEMU, so data that the guest has flushed does not need to reach the host's disk.
         command.args(["-drive", &drive(&disks.root, "format=qcow2,if=none,id=root,cache=unsafe")]);
         command.args(["-drive", &drive(&disks.payload, "format=raw,if=virtio,readonly=on")]);
         let qemu = command.stdin(Stdio::null()).stdout(console).stderr(errors).spawn().context("start QEMU")?;
@@ -40,7 +40,7 @@ impl Machine {
         Ok(self.qemu.try_wait().context("check whether QEMU runs")?.is_none())
     }
 
-    /// Everything since it started.
+    /// Returns all console output since boot.
     pub(super) fn console(&self) -> Result<String> {
         let bytes = std::fs::read(&self.log).with_context(|| format!("read {}", self.log.display()))?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -51,12 +51,12 @@ impl Machine {
 impl Drop for Machine {
     fn drop(&mut self) {
         if let Err(error) = self.qemu.kill().and_then(|()| self.qemu.wait()) {
-            eprintln!("QEMU, process {}, could not be stopped: {error}", self.qemu.id());
+            eprintln!("failed to stop QEMU (process {}): {error}", self.qemu.id());
         }
     }
 }
 
-/// QEMU separates options by commas, and takes two for one in a value.
+/// Formats a `-drive` argument. QEMU separates options with commas, so a comma in a value is doubled.
 fn drive(file: &Path, options: &str) -> String {
     format!("file={},{options}", file.display().to_string().replace(',', ",,"))
 }

@@ -1,28 +1,29 @@
-//! Macros over lists and maps.
+//! Evaluates comprehension macros over lists and maps.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::{CodeLoop, Evaluated, Evaluator};
+use super::{Evaluated, Evaluator};
 use crate::ast::LoopKind;
-use crate::functions::pay_for_order;
+use crate::code::CodeLoop;
+use crate::functions::charge_for_sort;
 use crate::{EvaluationError, Items, Key, Map, Value};
 
-/// One turn: what the names stand for.
+/// The values of the iteration variables in one iteration.
 struct Iteration {
     first: Value,
-    /// The value beside an index or key.
+    /// The list element or map value; `first` is its index or key.
     second: Value,
 }
 
-/// What a loop is over, turn by turn, without copying it.
+/// The collection that a loop iterates over, held without copying.
 enum Range {
     List(Items),
     Map(Arc<Map>),
 }
 
 impl Range {
-    fn of(value: Value) -> Result<Self, EvaluationError> {
+    fn from_value(value: Value) -> Result<Self, EvaluationError> {
         match value {
             Value::List(items) => Ok(Self::List(items)),
             Value::Map(entries) => Ok(Self::Map(entries)),
@@ -30,7 +31,7 @@ impl Range {
         }
     }
 
-    fn turns(&self) -> Box<dyn Iterator<Item = Iteration> + '_> {
+    fn iterations(&self) -> Box<dyn Iterator<Item = Iteration> + '_> {
         match self {
             Self::List(items) => Box::new(items.iter().enumerate().map(|(index, item)| Iteration {
                 first: Value::Int(i64::try_from(index).unwrap_or(i64::MAX)),
@@ -42,119 +43,125 @@ impl Range {
         }
     }
 
-    /// What the only name stands for: the item of a list, the key of a map.
-    fn single<'a>(&self, turn: &'a Iteration) -> &'a Value {
-        if matches!(self, Self::List(_)) { &turn.second } else { &turn.first }
+    /// Returns the value of a single iteration variable: the list element or the map key.
+    fn single<'a>(&self, iteration: &'a Iteration) -> &'a Value {
+        if matches!(self, Self::List(_)) { &iteration.second } else { &iteration.first }
     }
 }
 
 impl Evaluator<'_> {
-    pub(super) fn a_loop(&mut self, code: &CodeLoop) -> Evaluated {
-        let over = self.run(&code.over)?;
-        let range = Range::of(over)?;
+    pub(super) fn comprehension(&mut self, code: &CodeLoop) -> Evaluated {
+        let range_value = self.run(&code.range)?;
+        let range = Range::from_value(range_value)?;
         let before = self.locals.len();
         let out = match code.kind {
-            LoopKind::All => self.decide(code, &range, false),
-            LoopKind::Exists => self.decide(code, &range, true),
+            LoopKind::All => self.quantify(code, &range, false),
+            LoopKind::Exists => self.quantify(code, &range, true),
             LoopKind::ExistsOne => self.exists_one(code, &range),
-            LoopKind::List => self.listed(code, &range),
-            LoopKind::Map => self.mapped(code, &range),
-            LoopKind::Entries => self.entered(code, &range),
+            LoopKind::List => self.transform_list(code, &range),
+            LoopKind::Map => self.transform_map(code, &range),
+            LoopKind::Entries => self.transform_map_entries(code, &range),
             LoopKind::Sort => self.sort(code, &range),
         };
         self.locals.truncate(before);
         out
     }
 
-    /// Binds the names of a turn, in place of those of the turn before.
-    fn enter(&mut self, code: &CodeLoop, range: &Range, turn: &Iteration, base: usize) -> Result<(), EvaluationError> {
-        self.budget.take(1)?;
+    /// Binds the variables of an iteration, replacing those of the previous one.
+    fn bind_iteration(
+        &mut self,
+        code: &CodeLoop,
+        range: &Range,
+        iteration: &Iteration,
+        base: usize,
+    ) -> Result<(), EvaluationError> {
+        self.budget.charge(1)?;
         self.locals.truncate(base);
-        if code.two {
-            self.locals.push(turn.first.clone());
-            self.locals.push(turn.second.clone());
+        if code.two_variables {
+            self.locals.push(iteration.first.clone());
+            self.locals.push(iteration.second.clone());
         } else {
-            self.locals.push(range.single(turn).clone());
+            self.locals.push(range.single(iteration).clone());
         }
         Ok(())
     }
 
     fn passes(&mut self, code: &CodeLoop) -> Result<bool, EvaluationError> {
-        code.filter.as_ref().map_or(Ok(true), |filter| self.flag(filter))
+        code.filter.as_ref().map_or(Ok(true), |filter| self.eval_bool(filter))
     }
 
-    fn decide(&mut self, code: &CodeLoop, range: &Range, deciding: bool) -> Evaluated {
+    fn quantify(&mut self, code: &CodeLoop, range: &Range, short_circuit: bool) -> Evaluated {
         let base = self.locals.len();
-        let mut failed = None;
-        for turn in range.turns() {
-            self.enter(code, range, &turn, base)?;
+        let mut first_error = None;
+        for iteration in range.iterations() {
+            self.bind_iteration(code, range, &iteration, base)?;
             match self.passes(code) {
-                Ok(flag) if flag == deciding => return Ok(Value::Bool(deciding)),
+                Ok(flag) if flag == short_circuit => return Ok(Value::Bool(short_circuit)),
                 Ok(_) => {}
                 Err(EvaluationError::OutOfBudget) => return Err(EvaluationError::OutOfBudget),
-                Err(error) => failed = failed.or(Some(error)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        failed.map_or(Ok(Value::Bool(!deciding)), Err)
+        first_error.map_or(Ok(Value::Bool(!short_circuit)), Err)
     }
 
     fn exists_one(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
         let base = self.locals.len();
         let mut count = 0_usize;
-        for turn in range.turns() {
-            self.enter(code, range, &turn, base)?;
+        for iteration in range.iterations() {
+            self.bind_iteration(code, range, &iteration, base)?;
             count += usize::from(self.passes(code)?);
         }
         Ok(Value::Bool(count == 1))
     }
 
-    /// What becomes of a turn, if it passes.
-    fn result(&mut self, code: &CodeLoop, otherwise: &Value) -> Result<Option<Value>, EvaluationError> {
+    /// Returns the transformed element, or `None` if the filter rejects it.
+    fn result(&mut self, code: &CodeLoop, default: &Value) -> Result<Option<Value>, EvaluationError> {
         if !self.passes(code)? {
             return Ok(None);
         }
         match &code.result {
             Some(result) => self.run(result).map(Some),
-            None => Ok(Some(otherwise.clone())),
+            None => Ok(Some(default.clone())),
         }
     }
 
-    fn listed(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
+    fn transform_list(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
         let base = self.locals.len();
         let mut items = Vec::new();
-        for turn in range.turns() {
-            self.enter(code, range, &turn, base)?;
-            items.extend(self.result(code, range.single(&turn))?);
+        for iteration in range.iterations() {
+            self.bind_iteration(code, range, &iteration, base)?;
+            items.extend(self.result(code, range.single(&iteration))?);
         }
         Ok(Value::List(items.into()))
     }
 
-    fn mapped(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
+    fn transform_map(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
         let base = self.locals.len();
         let mut entries = Map::new();
-        for turn in range.turns() {
-            self.enter(code, range, &turn, base)?;
-            if let Some(value) = self.result(code, &turn.second)? {
-                let key = Key::of(&turn.first).ok_or_else(|| EvaluationError::invalid("unsupported key type"))?;
+        for iteration in range.iterations() {
+            self.bind_iteration(code, range, &iteration, base)?;
+            if let Some(value) = self.result(code, &iteration.second)? {
+                let key = Key::of(&iteration.first).ok_or_else(|| EvaluationError::invalid("unsupported key type"))?;
                 entries.insert(key, value);
             }
         }
         Ok(Value::Map(Arc::new(entries)))
     }
 
-    fn entered(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
+    fn transform_map_entries(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
         let base = self.locals.len();
         let mut entries = Map::new();
-        for turn in range.turns() {
-            self.enter(code, range, &turn, base)?;
-            let Some(made) = self.result(code, &turn.second)? else { continue };
-            let Value::Map(made) = made else {
-                return Err(EvaluationError::NoSuchOverload(format!("transformMapEntry({})", made.type_name())));
+        for iteration in range.iterations() {
+            self.bind_iteration(code, range, &iteration, base)?;
+            let Some(produced) = self.result(code, &iteration.second)? else { continue };
+            let Value::Map(produced) = produced else {
+                return Err(EvaluationError::NoSuchOverload(format!("transformMapEntry({})", produced.type_name())));
             };
-            self.budget.take_items(made.len())?;
+            self.budget.charge_items(produced.len())?;
             let before = entries.len();
-            entries.extend(made.iter().map(|(key, value)| (key.clone(), value.clone())));
-            if entries.len() != before + made.len() {
+            entries.extend(produced.iter().map(|(key, value)| (key.clone(), value.clone())));
+            if entries.len() != before + produced.len() {
                 return Err(EvaluationError::invalid("insert failed: key already exists"));
             }
         }
@@ -164,13 +171,13 @@ impl Evaluator<'_> {
     fn sort(&mut self, code: &CodeLoop, range: &Range) -> Evaluated {
         let base = self.locals.len();
         let mut keyed: Vec<(Value, Value)> = Vec::new();
-        for turn in range.turns() {
-            self.enter(code, range, &turn, base)?;
-            if let Some(key) = self.result(code, &turn.second)? {
-                keyed.push((key, range.single(&turn).clone()));
+        for iteration in range.iterations() {
+            self.bind_iteration(code, range, &iteration, base)?;
+            if let Some(key) = self.result(code, &iteration.second)? {
+                keyed.push((key, range.single(&iteration).clone()));
             }
         }
-        pay_for_order(keyed.iter().map(|(key, _)| key), self.budget)?;
+        charge_for_sort(keyed.iter().map(|(key, _)| key), self.budget)?;
         keyed.sort_by(|(a, _), (b, _)| a.order(b).unwrap_or(Ordering::Equal));
         Ok(Value::list(keyed.into_iter().map(|(_, item)| item)))
     }

@@ -1,9 +1,9 @@
-//! `+ - * / %`, the sign, and `!`.
+//! `+ - * / %`, negation and `!`.
 
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Value};
 
-type Answer = Result<Value, EvaluationError>;
+type CallResult = Result<Value, EvaluationError>;
 
 pub(super) const LIBRARY: Library = &[
     Row::new("_+_(int, int) -> int", |a| int(a, i64::checked_add)),
@@ -15,8 +15,8 @@ pub(super) const LIBRARY: Library = &[
         Ok(Value::Bytes(bytes.into()))
     }),
     Row::new("_+_(list<A>, list<A>) -> list<A>", |a| {
-        let (Value::List(left), Value::List(right)) = (a.value(0)?, a.value(1)?) else { return a.wrong(0) };
-        left.and(right, a.budget).map(Value::List)
+        let (Value::List(left), Value::List(right)) = (a.value(0)?, a.value(1)?) else { return a.type_error(0) };
+        left.concat_with(right, a.budget).map(Value::List)
     }),
     Row::new("_-_(int, int) -> int", |a| int(a, i64::checked_sub)),
     Row::new("_-_(uint, uint) -> uint", |a| uint(a, u64::checked_sub)),
@@ -34,23 +34,23 @@ pub(super) const LIBRARY: Library = &[
     Row::new("!_(bool) -> bool", |a| Ok(Value::Bool(!a.bool(0)?))),
 ];
 
-fn int(a: &Arguments<'_>, operate: fn(i64, i64) -> Option<i64>) -> Answer {
+fn int(a: &Arguments<'_>, operate: fn(i64, i64) -> Option<i64>) -> CallResult {
     operate(a.int(0)?, a.int(1)?).map(Value::Int).ok_or(EvaluationError::Overflow)
 }
 
-fn uint(a: &Arguments<'_>, operate: fn(u64, u64) -> Option<u64>) -> Answer {
+fn uint(a: &Arguments<'_>, operate: fn(u64, u64) -> Option<u64>) -> CallResult {
     operate(a.uint(0)?, a.uint(1)?).map(Value::Uint).ok_or(EvaluationError::Overflow)
 }
 
-fn double(a: &Arguments<'_>, operate: fn(f64, f64) -> f64) -> Answer {
+fn double(a: &Arguments<'_>, operate: fn(f64, f64) -> f64) -> CallResult {
     Ok(Value::Double(operate(a.double(0)?, a.double(1)?)))
 }
 
-fn division(by_zero: bool, divide: fn(&Arguments<'_>) -> Answer, a: &Arguments<'_>) -> Answer {
+fn division(by_zero: bool, divide: fn(&Arguments<'_>) -> CallResult, a: &Arguments<'_>) -> CallResult {
     if by_zero { Err(EvaluationError::DivisionByZero) } else { divide(a) }
 }
 
-fn concatenate(a: &mut Arguments<'_>) -> Answer {
+fn concatenate(a: &mut Arguments<'_>) -> CallResult {
     let text = [a.text(0)?, a.text(1)?].concat();
     Ok(Value::text(text))
 }

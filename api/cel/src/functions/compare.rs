@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Key, Value};
 
-type Answer = Result<Value, EvaluationError>;
+type CallResult = Result<Value, EvaluationError>;
 
 pub(super) const LIBRARY: Library = &[
     Row::new("_==_(A, A) -> bool", |a| Ok(Value::Bool(equal(a)?))),
@@ -95,32 +95,32 @@ fn is_in(a: &mut Arguments<'_>) -> Result<bool, EvaluationError> {
     Ok(false)
 }
 
-fn order(a: &mut Arguments<'_>, holds: fn(Ordering) -> bool) -> Answer {
+fn order(a: &mut Arguments<'_>, predicate: fn(Ordering) -> bool) -> CallResult {
     let (left, right) = (a.value(0)?, a.value(1)?);
     if let (Value::String(left), Value::String(right)) = (left, right) {
-        a.budget.take_bytes(left.len().min(right.len()))?;
+        a.budget.charge_bytes(left.len().min(right.len()))?;
     }
     // NaN is neither less nor greater.
-    Ok(Value::Bool(left.order(right).is_some_and(holds)))
+    Ok(Value::Bool(left.order(right).is_some_and(predicate)))
 }
 
-fn less(a: &mut Arguments<'_>) -> Answer {
+fn less(a: &mut Arguments<'_>) -> CallResult {
     order(a, Ordering::is_lt)
 }
 
-fn less_equal(a: &mut Arguments<'_>) -> Answer {
+fn less_equal(a: &mut Arguments<'_>) -> CallResult {
     order(a, Ordering::is_le)
 }
 
-fn greater(a: &mut Arguments<'_>) -> Answer {
+fn greater(a: &mut Arguments<'_>) -> CallResult {
     order(a, Ordering::is_gt)
 }
 
-fn greater_equal(a: &mut Arguments<'_>) -> Answer {
+fn greater_equal(a: &mut Arguments<'_>) -> CallResult {
     order(a, Ordering::is_ge)
 }
 
-fn size(a: &mut Arguments<'_>) -> Answer {
+fn size(a: &mut Arguments<'_>) -> CallResult {
     let size = match a.value(0)? {
         Value::String(_) => a.text(0)?.chars().count(),
         Value::Bytes(bytes) => bytes.len(),

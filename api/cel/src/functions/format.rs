@@ -8,15 +8,15 @@ use crate::{EvaluationError, Value};
 
 type FormatResult = Result<String, EvaluationError>;
 
-/// The most decimals that a clause may ask for.
+/// Maximum number of decimal places in a formatting clause.
 const MAX_PRECISION: usize = 100;
 
 pub(super) const LIBRARY: Library = &[Row::new("string.format(list<A>) -> string", |a| {
     let text = format(a)?;
-    a.give(text)
+    a.return_string(text)
 })];
 
-fn wrong(message: impl Into<String>) -> EvaluationError {
+fn format_error(message: impl Into<String>) -> EvaluationError {
     EvaluationError::invalid(message)
 }
 
@@ -27,16 +27,17 @@ fn format(a: &mut Arguments<'_>) -> FormatResult {
     let mut rest = text;
     while let Some(at) = rest.find('%') {
         out.push_str(&rest[..at]);
-        let (clause, tail) = Clause::read(&rest[at + 1..])?;
+        let (clause, tail) = Clause::parse(&rest[at + 1..])?;
         rest = tail;
         if clause.verb == '%' {
             out.push('%');
             continue;
         }
-        let item = items.next().ok_or_else(|| wrong("index out of range: there are more clauses than arguments"))?;
-        let made = clause.apply(item, a)?;
-        a.budget.take_bytes(made.len())?;
-        out.push_str(&made);
+        let item =
+            items.next().ok_or_else(|| format_error("index out of range: there are more clauses than arguments"))?;
+        let formatted = clause.apply(item, a)?;
+        a.budget.charge_bytes(formatted.len())?;
+        out.push_str(&formatted);
     }
     out.push_str(rest);
     Ok(out)
@@ -48,17 +49,20 @@ struct Clause {
 }
 
 impl Clause {
-    /// The clause after a percent sign, and what follows it.
-    fn read(text: &str) -> Result<(Self, &str), EvaluationError> {
+    /// Parses the clause after a percent sign and returns it with the remaining text.
+    fn parse(text: &str) -> Result<(Self, &str), EvaluationError> {
         let (precision, rest) = match text.strip_prefix('.') {
             Some(rest) => {
                 let end = rest.find(|char: char| !char.is_ascii_digit()).unwrap_or(rest.len());
                 let number = rest[..end].parse().ok().filter(|number| *number <= MAX_PRECISION);
-                (Some(number.ok_or_else(|| wrong(format!("precision must be at most {MAX_PRECISION}")))?), &rest[end..])
+                (
+                    Some(number.ok_or_else(|| format_error(format!("precision must be at most {MAX_PRECISION}")))?),
+                    &rest[end..],
+                )
             }
             None => (None, text),
         };
-        let verb = rest.chars().next().ok_or_else(|| wrong("unexpected end of string after %"))?;
+        let verb = rest.chars().next().ok_or_else(|| format_error("unexpected end of string after %"))?;
         Ok((Self { precision, verb }, &rest[verb.len_utf8()..]))
     }
 
@@ -66,7 +70,7 @@ impl Clause {
         match (self.verb, item) {
             ('s', item) => {
                 let mut out = String::new();
-                any(item, &mut out, a)?;
+                write_value(item, &mut out, a)?;
                 Ok(out)
             }
             ('d', Value::Int(number)) => Ok(number.to_string()),
@@ -78,10 +82,12 @@ impl Clause {
             ('b' | 'o' | 'x' | 'X', Value::Uint(number)) => Ok(self.radix(false, *number)),
             ('x' | 'X', Value::String(text)) => Ok(self.hexadecimal(text.as_bytes())),
             ('x' | 'X', Value::Bytes(bytes)) => Ok(self.hexadecimal(bytes)),
-            ('d' | 'f' | 'e' | 'b' | 'o' | 'x' | 'X', other) => {
-                Err(wrong(format!("error during formatting: %{} does not take {}", self.verb, other.type_name())))
-            }
-            (verb, _) => Err(wrong(format!("unrecognized formatting clause \"{verb}\""))),
+            ('d' | 'f' | 'e' | 'b' | 'o' | 'x' | 'X', other) => Err(format_error(format!(
+                "error during formatting: %{} does not take {}",
+                self.verb,
+                other.type_name()
+            ))),
+            (verb, _) => Err(format_error(format!("unrecognized formatting clause \"{verb}\""))),
         }
     }
 
@@ -120,26 +126,26 @@ impl Clause {
         let mut out = String::new();
         for byte in bytes {
             let written = if self.verb == 'X' { write!(out, "{byte:02X}") } else { write!(out, "{byte:02x}") };
-            written.expect("a String takes all");
+            written.expect("writing to a String cannot fail");
         }
         out
     }
 }
 
-/// Any value as text.
-fn any(value: &Value, out: &mut String, a: &mut Arguments<'_>) -> Result<(), EvaluationError> {
-    a.budget.take(1)?;
+/// Appends any value to `out` as `%s` formats it.
+fn write_value(value: &Value, out: &mut String, a: &mut Arguments<'_>) -> Result<(), EvaluationError> {
+    a.budget.charge(1)?;
     match value {
         Value::Null => out.push_str("null"),
         Value::Bytes(bytes) => {
-            a.budget.take_bytes(bytes.len())?;
+            a.budget.charge_bytes(bytes.len())?;
             out.push_str(&String::from_utf8_lossy(bytes));
         }
         Value::List(items) => {
             out.push('[');
             for (index, item) in items.iter().enumerate() {
                 out.push_str(if index > 0 { ", " } else { "" });
-                any(item, out, a)?;
+                write_value(item, out, a)?;
             }
             out.push(']');
         }
@@ -147,16 +153,16 @@ fn any(value: &Value, out: &mut String, a: &mut Arguments<'_>) -> Result<(), Eva
             out.push('{');
             for (index, (key, item)) in entries.iter().enumerate() {
                 out.push_str(if index > 0 { ", " } else { "" });
-                any(&key.value(), out, a)?;
+                write_value(&key.value(), out, a)?;
                 out.push_str(": ");
-                any(item, out, a)?;
+                write_value(item, out, a)?;
             }
             out.push('}');
         }
-        Value::Optional(Some(value)) => any(value, out, a)?,
+        Value::Optional(Some(value)) => write_value(value, out, a)?,
         other => {
             let text = plain_text(other).unwrap_or_else(|| other.type_name().to_owned());
-            a.budget.take_bytes(text.len())?;
+            a.budget.charge_bytes(text.len())?;
             out.push_str(&text);
         }
     }

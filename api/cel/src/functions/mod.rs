@@ -1,4 +1,4 @@
-//! The functions of every CEL, and of the extensions that Kubernetes has: one file a subject, each a table of rows.
+//! The standard CEL functions and the extensions that Kubernetes enables. Each file has one table of overloads.
 
 mod arithmetic;
 mod compare;
@@ -15,15 +15,14 @@ mod strings;
 mod times;
 mod urls;
 
-use crate::signature::Library;
-
 pub use convert::parse_duration;
-pub(crate) use convert::{duration_text, timestamp_text};
-pub(crate) use lists::pay_for_order;
+pub(crate) use lists::charge_for_sort;
 pub use semver::parse_semver;
 pub use urls::is_url;
 
-/// All of them, for [`crate::EnvironmentBuilder::library`].
+use crate::signature::Library;
+
+/// Returns all standard libraries, for [`crate::EnvironmentBuilder::library`].
 pub fn standard_libraries() -> &'static [Library] {
     &[
         arithmetic::LIBRARY,

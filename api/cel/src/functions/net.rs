@@ -1,4 +1,4 @@
-//! IP addresses and ranges of them.
+//! IP address and CIDR functions.
 
 use std::net::IpAddr;
 
@@ -14,7 +14,7 @@ pub(super) const LIBRARY: Library = &[
     }),
     Row::new("string(ip) -> string", |a| {
         let text = a.opaque::<Address>(0)?.0.to_string();
-        a.give(text)
+        a.return_string(text)
     }),
     Row::new("ip.family() -> int", |a| Ok(Value::Int(if ip(a)?.is_ipv4() { 4 } else { 6 }))),
     Row::new("ip.isUnspecified() -> bool", |a| Ok(Value::Bool(ip(a)?.is_unspecified()))),
@@ -32,22 +32,22 @@ pub(super) const LIBRARY: Library = &[
         }))
     }),
     Row::new("ip.isGlobalUnicast() -> bool", |a| Ok(Value::Bool(is_global_unicast(ip(a)?)))),
-    Row::new("cidr(string) -> cidr", |a| range(a.text(0)?).map(Value::opaque)),
-    Row::new("isCIDR(string) -> bool", |a| Ok(Value::Bool(range(a.text(0)?).is_ok()))),
+    Row::new("cidr(string) -> cidr", |a| parse_cidr(a.text(0)?).map(Value::opaque)),
+    Row::new("isCIDR(string) -> bool", |a| Ok(Value::Bool(parse_cidr(a.text(0)?).is_ok()))),
     Row::new("string(cidr) -> string", |a| {
         let Cidr { address, length } = a.opaque::<Cidr>(0)?;
         let text = format!("{address}/{length}");
-        a.give(text)
+        a.return_string(text)
     }),
-    Row::new("cidr.containsIP(ip) -> bool", |a| Ok(Value::Bool(cidr(a)?.has(a.opaque::<Address>(1)?.0)))),
+    Row::new("cidr.containsIP(ip) -> bool", |a| Ok(Value::Bool(cidr(a)?.contains_ip(a.opaque::<Address>(1)?.0)))),
     Row::new("cidr.containsIP(string) -> bool", |a| {
         let ip = address(a.text(1)?)?;
-        Ok(Value::Bool(cidr(a)?.has(ip)))
+        Ok(Value::Bool(cidr(a)?.contains_ip(ip)))
     }),
-    Row::new("cidr.containsCIDR(cidr) -> bool", |a| Ok(Value::Bool(cidr(a)?.holds(a.opaque::<Cidr>(1)?)))),
+    Row::new("cidr.containsCIDR(cidr) -> bool", |a| Ok(Value::Bool(cidr(a)?.contains_cidr(a.opaque::<Cidr>(1)?)))),
     Row::new("cidr.containsCIDR(string) -> bool", |a| {
-        let other = range(a.text(1)?)?;
-        Ok(Value::Bool(cidr(a)?.holds(&other)))
+        let other = parse_cidr(a.text(1)?)?;
+        Ok(Value::Bool(cidr(a)?.contains_cidr(&other)))
     }),
     Row::new("cidr.ip() -> ip", |a| Ok(value(cidr(a)?.address))),
     Row::new("cidr.masked() -> cidr", |a| Ok(Value::opaque(cidr(a)?.masked()))),
@@ -90,12 +90,12 @@ impl Cidr {
         Self { address: masked(self.address, self.length), length: self.length }
     }
 
-    fn has(&self, ip: IpAddr) -> bool {
+    fn contains_ip(&self, ip: IpAddr) -> bool {
         ip.is_ipv4() == self.address.is_ipv4() && masked(ip, self.length) == masked(self.address, self.length)
     }
 
-    fn holds(&self, other: &Self) -> bool {
-        other.length >= self.length && self.has(other.address)
+    fn contains_cidr(&self, other: &Self) -> bool {
+        other.length >= self.length && self.contains_ip(other.address)
     }
 }
 
@@ -124,18 +124,18 @@ fn cidr<'a>(a: &Arguments<'a>) -> Result<&'a Cidr, EvaluationError> {
     a.opaque(0)
 }
 
-/// An address without a zone, and not an IPv4 address in IPv6's clothes.
+/// Parses an IP address. Rejects zones and IPv4-mapped IPv6 addresses.
 fn address(text: &str) -> Result<IpAddr, EvaluationError> {
     let ip = text.parse().map_err(|_| EvaluationError::invalid(format!("IP Address {text:?} parse error")))?;
     match ip {
-        IpAddr::V6(six) if six.to_ipv4_mapped().is_some() => {
+        IpAddr::V6(v6) if v6.to_ipv4_mapped().is_some() => {
             Err(EvaluationError::invalid(format!("IPv4-mapped IPv6 address {text:?} is not allowed")))
         }
         ip => Ok(ip),
     }
 }
 
-fn range(text: &str) -> Result<Cidr, EvaluationError> {
+fn parse_cidr(text: &str) -> Result<Cidr, EvaluationError> {
     let error =
         || EvaluationError::invalid(format!("network address parse error during conversion from string: {text:?}"));
     let (ip, length) = text.split_once('/').ok_or_else(error)?;
@@ -144,8 +144,8 @@ fn range(text: &str) -> Result<Cidr, EvaluationError> {
         && length.bytes().all(|byte| byte.is_ascii_digit())
         && (length == "0" || !length.starts_with('0'));
     let length: u8 = length.parse().map_err(|_| error())?;
-    let most = if address.is_ipv4() { 32 } else { 128 };
-    if digits && length <= most { Ok(Cidr { address, length }) } else { Err(error()) }
+    let max_length = if address.is_ipv4() { 32 } else { 128 };
+    if digits && length <= max_length { Ok(Cidr { address, length }) } else { Err(error()) }
 }
 
 fn is_global_unicast(ip: IpAddr) -> bool {

@@ -27,10 +27,10 @@ pub(super) const LIBRARY: Library = &[
 ];
 
 fn unwrap(a: &mut Arguments<'_>) -> Result<Value, EvaluationError> {
-    let held = |item: &Value| match item {
+    let inner_value = |item: &Value| match item {
         Value::Optional(inner) => inner.as_deref().cloned(),
         other => Some(other.clone()),
     };
-    let items: Vec<Value> = a.list(0)?.iter().filter_map(held).collect();
-    a.give_list(items)
+    let items: Vec<Value> = a.list(0)?.iter().filter_map(inner_value).collect();
+    a.return_list(items)
 }

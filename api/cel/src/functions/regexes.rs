@@ -7,13 +7,13 @@ use regex::{Regex, RegexBuilder};
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Opaque, Value};
 
-type Answer = Result<Value, EvaluationError>;
+type CallResult = Result<Value, EvaluationError>;
 
-/// The largest compiled pattern, in bytes.
+/// Maximum size of a compiled pattern, in bytes.
 const MAX_SIZE: usize = 1 << 20;
 
-/// What a pattern costs that has to be compiled as it runs: a unit a byte, and so many more.
-const COMPILE: u64 = 1000;
+/// Fixed cost of compiling a pattern at runtime, in addition to one unit per pattern byte.
+const COMPILE_COST: u64 = 1000;
 
 pub(super) const LIBRARY: Library = &[
     Row::new("matches(string, string) -> bool", matches).prepared(1, prepare),
@@ -23,7 +23,7 @@ pub(super) const LIBRARY: Library = &[
     Row::new("string.findAll(string, int) -> list<string>", find_all).prepared(1, prepare),
 ];
 
-/// A pattern that stood in the expression: compiled once. To the language it is the text that it was.
+/// A constant pattern, compiled once. Its CEL type is still `string`.
 #[derive(Debug)]
 struct Pattern(Regex);
 
@@ -38,7 +38,10 @@ impl Opaque for Pattern {
 }
 
 fn compile(pattern: &str) -> Result<Regex, String> {
-    RegexBuilder::new(pattern).size_limit(MAX_SIZE).build().map_err(|why| format!("invalid matches argument: {why}"))
+    RegexBuilder::new(pattern)
+        .size_limit(MAX_SIZE)
+        .build()
+        .map_err(|reason| format!("invalid matches argument: {reason}"))
 }
 
 fn prepare(value: &Value) -> Result<Value, String> {
@@ -48,32 +51,32 @@ fn prepare(value: &Value) -> Result<Value, String> {
     }
 }
 
-/// The text and the pattern, both paid for: each byte of the text may be looked at once for a few bytes of the pattern.
+/// Returns the text and the pattern, and charges for matching: the text may be scanned once per few bytes of pattern.
 fn operands<'a>(a: &mut Arguments<'a>) -> Result<(&'a str, Cow<'a, Regex>), EvaluationError> {
     let text = a.text(0)?;
     if let Some(Pattern(regex)) = a.value(1)?.as_opaque() {
-        a.budget.take_bytes(text.len().saturating_mul(regex.as_str().len().div_ceil(4)))?;
+        a.budget.charge_bytes(text.len().saturating_mul(regex.as_str().len().div_ceil(4)))?;
         return Ok((text, Cow::Borrowed(regex)));
     }
     let pattern = a.text(1)?;
-    a.budget.take(COMPILE.saturating_add(u64::try_from(pattern.len()).unwrap_or(u64::MAX)))?;
-    a.budget.take_bytes(text.len().saturating_mul(pattern.len().div_ceil(4)))?;
+    a.budget.charge(COMPILE_COST.saturating_add(u64::try_from(pattern.len()).unwrap_or(u64::MAX)))?;
+    a.budget.charge_bytes(text.len().saturating_mul(pattern.len().div_ceil(4)))?;
     Ok((text, Cow::Owned(compile(pattern).map_err(EvaluationError::Invalid)?)))
 }
 
-fn matches(a: &mut Arguments<'_>) -> Answer {
+fn matches(a: &mut Arguments<'_>) -> CallResult {
     let (text, regex) = operands(a)?;
     Ok(Value::Bool(regex.is_match(text)))
 }
 
-fn find(a: &mut Arguments<'_>) -> Answer {
+fn find(a: &mut Arguments<'_>) -> CallResult {
     let (text, regex) = operands(a)?;
-    a.give(regex.find(text).map_or("", |found| found.as_str()))
+    a.return_string(regex.find(text).map_or("", |found| found.as_str()))
 }
 
-fn find_all(a: &mut Arguments<'_>) -> Answer {
+fn find_all(a: &mut Arguments<'_>) -> CallResult {
     let (text, regex) = operands(a)?;
-    let most = if a.values.len() > 2 { usize::try_from(a.int(2)?).unwrap_or(usize::MAX) } else { usize::MAX };
-    let found: Vec<Value> = regex.find_iter(text).take(most).map(|found| Value::text(found.as_str())).collect();
-    a.give_list(found)
+    let limit = if a.values.len() > 2 { usize::try_from(a.int(2)?).unwrap_or(usize::MAX) } else { usize::MAX };
+    let found: Vec<Value> = regex.find_iter(text).take(limit).map(|found| Value::text(found.as_str())).collect();
+    a.return_list(found)
 }

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Opaque, Value};
 
-type Answer = Result<Value, EvaluationError>;
+type CallResult = Result<Value, EvaluationError>;
 
 pub(super) const LIBRARY: Library = &[
     Row::new("semver(string) -> semver", |a| parse(a, false)),
@@ -14,7 +14,7 @@ pub(super) const LIBRARY: Library = &[
     Row::new("isSemver(string, bool) -> bool", |a| {
         let lenient = a.bool(1)?;
         let text = a.text(0)?;
-        let version = if lenient { Version::parse(&normal(text)) } else { Version::parse(text) };
+        let version = if lenient { Version::parse(&normalize(text)) } else { Version::parse(text) };
         Ok(Value::Bool(version.is_some()))
     }),
     Row::new("semver.major() -> int", |a| number(version(a, 0)?.numbers[0])),
@@ -25,22 +25,23 @@ pub(super) const LIBRARY: Library = &[
     Row::new("semver.isGreaterThan(semver) -> bool", |a| Ok(Value::Bool(order(a)?.is_gt()))),
 ];
 
-/// The value of a version; `None` if the text is none.
+/// Parses a semantic version into a CEL value. Returns `None` if it is invalid.
 pub fn parse_semver(text: &str) -> Option<Value> {
     Version::parse(text).map(Value::opaque)
 }
 
-/// A version; what was built of it (`+…`) is not part of its order.
+/// A semantic version. Build metadata (`+…`) does not affect ordering.
 #[derive(Debug, PartialEq, Eq)]
 struct Version {
     numbers: [u64; 3],
-    before: Vec<Identifier>,
+    pre_release: Vec<Identifier>,
 }
 
-/// A part of a pre-release. Numbers come before words.
+/// A pre-release identifier. Numeric identifiers sort before alphanumeric ones.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Identifier {
     Number(u64),
+    /// An alphanumeric identifier.
     Word(String),
 }
 
@@ -62,15 +63,15 @@ impl PartialOrd for Version {
 }
 
 impl Ord for Version {
-    /// A version comes after its pre-releases.
+    /// A release sorts after its pre-releases.
     fn cmp(&self, other: &Self) -> Ordering {
-        let released = |version: &Self| version.before.is_empty();
-        let by = |version: &Self| (version.numbers, released(version));
-        by(self).cmp(&by(other)).then_with(|| self.before.cmp(&other.before))
+        let released = |version: &Self| version.pre_release.is_empty();
+        let sort_key = |version: &Self| (version.numbers, released(version));
+        sort_key(self).cmp(&sort_key(other)).then_with(|| self.pre_release.cmp(&other.pre_release))
     }
 }
 
-fn natural(text: &str) -> Option<u64> {
+fn parse_number(text: &str) -> Option<u64> {
     let plain = text.bytes().all(|byte| byte.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
     text.parse().ok().filter(|_| plain)
 }
@@ -85,24 +86,26 @@ impl Version {
         if build.is_some_and(|build| !build.split('.').all(is_word)) {
             return None;
         }
-        let (core, before) = text.split_once('-').map_or((text, None), |(core, before)| (core, Some(before)));
-        let numbers: Vec<u64> = core.split('.').map(natural).collect::<Option<_>>()?;
-        let before = before.map_or(Some(Vec::new()), |before| before.split('.').map(part).collect())?;
-        Some(Self { numbers: numbers.try_into().ok()?, before })
+        let (core, pre_release) =
+            text.split_once('-').map_or((text, None), |(core, pre_release)| (core, Some(pre_release)));
+        let numbers: Vec<u64> = core.split('.').map(parse_number).collect::<Option<_>>()?;
+        let pre_release = pre_release
+            .map_or(Some(Vec::new()), |pre_release| pre_release.split('.').map(parse_identifier).collect())?;
+        Some(Self { numbers: numbers.try_into().ok()?, pre_release })
     }
 }
 
-fn part(text: &str) -> Option<Identifier> {
+fn parse_identifier(text: &str) -> Option<Identifier> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if digits {
-        natural(text).map(Identifier::Number)
+        parse_number(text).map(Identifier::Number)
     } else {
         is_word(text).then(|| Identifier::Word(text.to_owned()))
     }
 }
 
-/// Without a leading `v`, with all three numbers, none of them padded with zeros.
-fn normal(text: &str) -> String {
+/// Normalizes a version: strips a leading `v` and leading zeros, and fills in a missing minor or patch number.
+fn normalize(text: &str) -> String {
     let text = text.strip_prefix('v').unwrap_or(text);
     let end = text.find(['-', '+']).unwrap_or(text.len());
     let (core, rest) = text.split_at(end);
@@ -120,17 +123,19 @@ fn unpadded(number: &str) -> &str {
     }
 }
 
-fn parse(a: &mut Arguments<'_>, lenient: bool) -> Answer {
+fn parse(a: &mut Arguments<'_>, lenient: bool) -> CallResult {
     let text = a.text(0)?;
-    let version = if lenient { Version::parse(&normal(text)) } else { Version::parse(text) };
-    version.map(Value::opaque).ok_or_else(|| EvaluationError::invalid(format!("{text:?} is no semantic version")))
+    let version = if lenient { Version::parse(&normalize(text)) } else { Version::parse(text) };
+    version
+        .map(Value::opaque)
+        .ok_or_else(|| EvaluationError::invalid(format!("{text:?} is not a valid semantic version")))
 }
 
 fn version<'a>(a: &Arguments<'a>, index: usize) -> Result<&'a Version, EvaluationError> {
     a.opaque(index)
 }
 
-fn number(number: u64) -> Answer {
+fn number(number: u64) -> CallResult {
     i64::try_from(number).map(Value::Int).map_err(|_| EvaluationError::Overflow)
 }
 

@@ -1,9 +1,9 @@
-//! Lists as sets.
+//! Set operations on lists.
 
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Value};
 
-type Answer = Result<bool, EvaluationError>;
+type CallResult = Result<bool, EvaluationError>;
 
 pub(super) const LIBRARY: Library = &[
     Row::new("sets::contains(list<A>, list<A>) -> bool", |a| Ok(Value::Bool(contains(a, 0, 1)?))),
@@ -12,7 +12,7 @@ pub(super) const LIBRARY: Library = &[
     }),
     Row::new("sets::intersects(list<A>, list<A>) -> bool", |a| {
         for item in a.list(1)? {
-            if holds(a, 0, item)? {
+            if has_element(a, 0, item)? {
                 return Ok(Value::Bool(true));
             }
         }
@@ -20,7 +20,7 @@ pub(super) const LIBRARY: Library = &[
     }),
 ];
 
-fn holds(a: &mut Arguments<'_>, list: usize, wanted: &Value) -> Answer {
+fn has_element(a: &mut Arguments<'_>, list: usize, wanted: &Value) -> CallResult {
     for item in a.list(list)? {
         if item.is_equal(wanted, a.budget)? {
             return Ok(true);
@@ -29,9 +29,9 @@ fn holds(a: &mut Arguments<'_>, list: usize, wanted: &Value) -> Answer {
     Ok(false)
 }
 
-fn contains(a: &mut Arguments<'_>, all: usize, some: usize) -> Answer {
-    for item in a.list(some)? {
-        if !holds(a, all, item)? {
+fn contains(a: &mut Arguments<'_>, superset: usize, subset: usize) -> CallResult {
+    for item in a.list(subset)? {
+        if !has_element(a, superset, item)? {
             return Ok(false);
         }
     }

@@ -1,32 +1,32 @@
-//! URLs: their parts.
+//! URL parsing and accessors.
 
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Opaque, Value};
 
-type Answer = Result<Value, EvaluationError>;
+type CallResult = Result<Value, EvaluationError>;
 
 pub(super) const LIBRARY: Library = &[
     Row::new("url(string) -> url", |a| {
         let text = a.text(0)?;
-        Url::parse(text)
-            .map(Value::opaque)
-            .map_err(|why| EvaluationError::invalid(format!("URL parse error during conversion from string: {why}")))
+        Url::parse(text).map(Value::opaque).map_err(|reason| {
+            EvaluationError::invalid(format!("URL parse error during conversion from string: {reason}"))
+        })
     }),
     Row::new("isURL(string) -> bool", |a| Ok(Value::Bool(is_url(a.text(0)?)))),
-    Row::new("url.getScheme() -> string", |a| part(a, |url| url.scheme.clone())),
-    Row::new("url.getHost() -> string", |a| part(a, |url| url.host.clone())),
-    Row::new("url.getHostname() -> string", |a| part(a, |url| hostname(&url.host).0.to_owned())),
-    Row::new("url.getPort() -> string", |a| part(a, |url| hostname(&url.host).1.to_owned())),
-    Row::new("url.getEscapedPath() -> string", |a| part(a, |url| url.path.clone())),
+    Row::new("url.getScheme() -> string", |a| component(a, |url| url.scheme.clone())),
+    Row::new("url.getHost() -> string", |a| component(a, |url| url.host.clone())),
+    Row::new("url.getHostname() -> string", |a| component(a, |url| hostname(&url.host).0.to_owned())),
+    Row::new("url.getPort() -> string", |a| component(a, |url| hostname(&url.host).1.to_owned())),
+    Row::new("url.getEscapedPath() -> string", |a| component(a, |url| url.path.clone())),
     Row::new("url.getQuery() -> map<string, list<string>>", query),
 ];
 
-/// Whether a text is a URL: one with a scheme, or a path that begins with a slash.
+/// Whether `text` is a URL with a scheme, or an absolute path.
 pub fn is_url(text: &str) -> bool {
     Url::parse(text).is_ok()
 }
 
-/// A URL with a scheme, or a path that begins with a slash.
+/// A URL with a scheme, or an absolute path.
 #[derive(Debug, PartialEq, Eq)]
 struct Url {
     scheme: String,
@@ -98,8 +98,8 @@ fn split_scheme(text: &str) -> Result<(&str, &str), &'static str> {
 fn check_host(host: &str) -> Result<(), &'static str> {
     let (name, port) = match host.strip_prefix('[') {
         Some(inner) => {
-            let (six, after) = inner.split_once(']').ok_or("missing ']' in host")?;
-            if six.split('%').next().is_none_or(|six| six.parse::<std::net::Ipv6Addr>().is_err()) {
+            let (v6, after) = inner.split_once(']').ok_or("missing ']' in host")?;
+            if v6.split('%').next().is_none_or(|v6| v6.parse::<std::net::Ipv6Addr>().is_err()) {
                 return Err("invalid host");
             }
             ("", if after.is_empty() { "" } else { after.strip_prefix(':').ok_or("invalid port after host")? })
@@ -117,11 +117,11 @@ fn check_host(host: &str) -> Result<(), &'static str> {
 
 fn check_escapes(text: &str) -> Result<(), &'static str> {
     let bytes = text.as_bytes();
-    let good = |at: usize| bytes.get(at + 1..at + 3).is_some_and(|pair| pair.iter().all(u8::is_ascii_hexdigit));
-    if (0..bytes.len()).filter(|at| bytes[*at] == b'%').all(good) { Ok(()) } else { Err("invalid URL escape") }
+    let is_valid = |at: usize| bytes.get(at + 1..at + 3).is_some_and(|pair| pair.iter().all(u8::is_ascii_hexdigit));
+    if (0..bytes.len()).filter(|at| bytes[*at] == b'%').all(is_valid) { Ok(()) } else { Err("invalid URL escape") }
 }
 
-/// A path with everything escaped that has to be.
+/// Percent-encodes the characters that are not allowed in a path.
 fn escaped(path: &str) -> String {
     let mut out = String::with_capacity(path.len());
     for byte in path.bytes() {
@@ -134,28 +134,28 @@ fn escaped(path: &str) -> String {
     out
 }
 
-/// Name and port of a host; the brackets of IPv6 are taken off.
+/// Splits a host into name and port, removing the brackets of an IPv6 address.
 fn hostname(host: &str) -> (&str, &str) {
-    if let Some((six, after)) = host.strip_prefix('[').and_then(|inner| inner.split_once(']')) {
-        return (six, after.trim_start_matches(':'));
+    if let Some((v6, after)) = host.strip_prefix('[').and_then(|inner| inner.split_once(']')) {
+        return (v6, after.trim_start_matches(':'));
     }
     host.split_once(':').unwrap_or((host, ""))
 }
 
-fn part(a: &mut Arguments<'_>, part: fn(&Url) -> String) -> Answer {
-    let text = part(a.opaque::<Url>(0)?);
-    a.give(text)
+fn component(a: &mut Arguments<'_>, component: fn(&Url) -> String) -> CallResult {
+    let text = component(a.opaque::<Url>(0)?);
+    a.return_string(text)
 }
 
-/// Each name of the query with its values, in their order.
-fn query(a: &mut Arguments<'_>) -> Answer {
+/// Returns each query parameter with its values in order.
+fn query(a: &mut Arguments<'_>) -> CallResult {
     let url = a.opaque::<Url>(0)?;
-    a.budget.take_bytes(url.query.len())?;
+    a.budget.charge_bytes(url.query.len())?;
     let mut found: Vec<(String, Vec<Value>)> = Vec::new();
     for pair in url.query.split('&').filter(|pair| !pair.is_empty() && !pair.contains(';')) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let (Some(name), Some(value)) = (unescaped(name), unescaped(value)) else { continue };
-        a.budget.take_items(found.len())?;
+        a.budget.charge_items(found.len())?;
         match found.iter_mut().find(|(known, _)| *known == name) {
             Some((_, values)) => values.push(Value::text(value)),
             None => found.push((name, vec![Value::text(value)])),

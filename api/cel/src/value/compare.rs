@@ -1,4 +1,5 @@
-//! Equality and order. Numbers of different types compare by what they are worth; values of different kinds are not equal.
+//! Equality and ordering. Numbers of different types compare by numeric value; other values of different types are
+//! never equal.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,33 +8,28 @@ use std::sync::Arc;
 use super::{Map, Value};
 use crate::{Budget, EvaluationError};
 
-/// The key of a map. Integers with and without a sign are the same key if they are the same number.
+/// A map key. Signed and unsigned integers with the same value are the same key.
 #[derive(Clone, Debug)]
 pub enum Key {
-    /// `true` or `false`.
     Bool(bool),
-    /// An integer.
     Int(i64),
-    /// An integer without a sign.
     Uint(u64),
-    /// Text.
     String(Arc<str>),
 }
 
 impl Key {
-    /// The key that a value is: text, a flag, or a whole number.
+    /// Converts a string, boolean or whole number to a key.
     pub fn of(value: &Value) -> Option<Self> {
         match value {
             Value::Bool(flag) => Some(Self::Bool(*flag)),
             Value::Int(number) => Some(Self::Int(*number)),
             Value::Uint(number) => Some(Self::Uint(*number)),
             Value::String(text) => Some(Self::String(text.clone())),
-            Value::Double(number) => whole(*number),
+            Value::Double(number) => integer_key(*number),
             _ => None,
         }
     }
 
-    /// The key as a value.
     pub fn value(&self) -> Value {
         match self {
             Self::Bool(flag) => Value::Bool(*flag),
@@ -43,7 +39,6 @@ impl Key {
         }
     }
 
-    /// The text, if it is one.
     pub fn as_str(&self) -> Option<&str> {
         if let Self::String(text) = self { Some(text) } else { None }
     }
@@ -58,9 +53,9 @@ impl Key {
     }
 }
 
-/// The integer that a floating-point number is, if it is one.
-#[allow(clippy::cast_possible_truncation, clippy::cast_precision_loss)] // the range is looked at first
-fn whole(number: f64) -> Option<Key> {
+/// Converts a floating-point number to a key if it is a whole number.
+#[allow(clippy::cast_possible_truncation, clippy::cast_precision_loss)] // the range is checked first
+fn integer_key(number: f64) -> Option<Key> {
     let fits = number.fract() == 0.0 && number >= i64::MIN as f64 && number < i64::MAX as f64;
     fits.then_some(Key::Int(number as i64))
 }
@@ -96,26 +91,26 @@ impl Ord for Key {
     }
 }
 
-/// Lookups by text need no key of their own: see [`Value::field`].
+/// [`Value::field`] looks up by string, so the caller does not need to build a key.
 impl Value {
-    /// The value of a field of a map.
+    /// Returns the value of a map entry by name.
     pub fn field(&self, name: &str) -> Option<&Value> {
         let Self::Map(entries) = self else { return None };
         entries.get(&Key::String(name.into()))
     }
 
-    /// Whether two values are the same. What both hold is paid for.
+    /// Whether two values are equal. Charges for the content compared.
     pub fn is_equal(&self, other: &Self, budget: &mut Budget) -> Result<bool, EvaluationError> {
-        budget.take(1)?;
+        budget.charge(1)?;
         Ok(match (self, other) {
             (Self::Null, Self::Null) => true,
             (Self::Bool(a), Self::Bool(b)) => a == b,
             (Self::String(a), Self::String(b)) => {
-                budget.take_bytes(a.len().min(b.len()))?;
+                budget.charge_bytes(a.len().min(b.len()))?;
                 a == b
             }
             (Self::Bytes(a), Self::Bytes(b)) => {
-                budget.take_bytes(a.len().min(b.len()))?;
+                budget.charge_bytes(a.len().min(b.len()))?;
                 a == b
             }
             (Self::List(a), Self::List(b)) => a.is_equal(b, budget)?,
@@ -126,11 +121,11 @@ impl Value {
             (Self::Optional(Some(a)), Self::Optional(Some(b))) => a.is_equal(b, budget)?,
             (Self::Optional(a), Self::Optional(b)) => a.is_none() && b.is_none(),
             (Self::Opaque(a), Self::Opaque(b)) => a.type_name() == b.type_name() && a.is_equal(b.as_ref()),
-            _ => numbers(self, other) == Some(Ordering::Equal),
+            _ => compare_numbers(self, other) == Some(Ordering::Equal),
         })
     }
 
-    /// Which of two comes first; `None` where they have no order.
+    /// Compares two values. Returns `None` if they are unordered.
     pub fn order(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Bool(a), Self::Bool(b)) => Some(a.cmp(b)),
@@ -138,27 +133,27 @@ impl Value {
             (Self::Bytes(a), Self::Bytes(b)) => Some(a.cmp(b)),
             (Self::Duration(a), Self::Duration(b)) => Some(a.cmp(b)),
             (Self::Timestamp(a), Self::Timestamp(b)) => Some(a.cmp(b)),
-            _ => numbers(self, other),
+            _ => compare_numbers(self, other),
         }
     }
 }
 
 fn maps_are_equal(a: &Map, b: &Map, budget: &mut Budget) -> Result<bool, EvaluationError> {
-    for ((key, value), (other, its)) in a.iter().zip(b.iter()) {
-        budget.take_bytes(key.as_str().map_or(1, str::len))?;
-        if key != other || !value.is_equal(its, budget)? {
+    for ((key, value), (other, other_value)) in a.iter().zip(b.iter()) {
+        budget.charge_bytes(key.as_str().map_or(1, str::len))?;
+        if key != other || !value.is_equal(other_value, budget)? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// Numbers by what they are worth; `None` if one is not a number (`NaN` included).
-fn numbers(a: &Value, b: &Value) -> Option<Ordering> {
+/// Compares by numeric value. Returns `None` if either value is not a number or is `NaN`.
+fn compare_numbers(a: &Value, b: &Value) -> Option<Ordering> {
     match (a, b) {
         (Value::Double(a), Value::Double(b)) => a.partial_cmp(b),
-        (Value::Double(a), b) => double_and_integer(*a, integer(b)?),
-        (a, Value::Double(b)) => double_and_integer(*b, integer(a)?).map(Ordering::reverse),
+        (Value::Double(a), b) => compare_double_to_integer(*a, integer(b)?),
+        (a, Value::Double(b)) => compare_double_to_integer(*b, integer(a)?).map(Ordering::reverse),
         (a, b) => Some(integer(a)?.cmp(&integer(b)?)),
     }
 }
@@ -171,9 +166,9 @@ fn integer(value: &Value) -> Option<i128> {
     }
 }
 
-/// Exact where a conversion of the integer would round.
+/// Compares exactly, even where converting the integer to a double would round.
 #[allow(clippy::cast_possible_truncation)] // beyond the range of i128 the cast saturates, which keeps the order
-fn double_and_integer(double: f64, integer: i128) -> Option<Ordering> {
+fn compare_double_to_integer(double: f64, integer: i128) -> Option<Ordering> {
     if double.is_nan() {
         return None;
     }

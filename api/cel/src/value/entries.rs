@@ -1,32 +1,31 @@
-//! The entries of a map, and what is found where it has none.
+//! CEL maps, with an optional default for missing keys.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use super::{Key, Value};
 
-/// The entries of a map, in the order of their keys.
+/// Map entries, sorted by key.
 #[derive(Clone, Debug, Default)]
 pub struct Map {
     entries: BTreeMap<Key, Value>,
-    absent: Option<Box<Value>>,
+    default_value: Option<Box<Value>>,
 }
 
 impl Map {
-    /// Without entries.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// With a value for whoever looks up a key that is not there. It is no entry: no loop comes to it, and `in` does not see it.
+    /// Sets the value returned for missing keys. It is not an entry: comprehensions and `in` do not see it.
     #[must_use]
-    pub fn with_absent(self, value: Value) -> Self {
-        Self { absent: Some(Box::new(value)), ..self }
+    pub fn with_default(self, value: Value) -> Self {
+        Self { default_value: Some(Box::new(value)), ..self }
     }
 
-    /// What is found under a key.
+    /// Returns the value for `key`, or the default for missing keys.
     pub fn find(&self, key: &Key) -> Option<&Value> {
-        self.entries.get(key).or(self.absent.as_deref())
+        self.entries.get(key).or(self.default_value.as_deref())
     }
 }
 
@@ -46,6 +45,6 @@ impl DerefMut for Map {
 
 impl FromIterator<(Key, Value)> for Map {
     fn from_iter<I: IntoIterator<Item = (Key, Value)>>(entries: I) -> Self {
-        Self { entries: entries.into_iter().collect(), absent: None }
+        Self { entries: entries.into_iter().collect(), default_value: None }
     }
 }

@@ -1,7 +1,8 @@
-//! The items of a list, and which lists are the same.
+//! CEL lists and list equality.
 //!
-//! Most lists are the same when they have the same items in the same places. A host may say that places do not matter: then a list
-//! is a set, or its items are told apart by some of their fields. It is the list on the left that decides, also of what `+` makes.
+//! By default, lists are equal if they have the same elements in the same order. A host may declare that order does not
+//! matter: the list is then a set, or its elements are identified by key fields. The left operand determines the
+//! behavior of both `==` and `+`.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -10,40 +11,39 @@ use std::sync::Arc;
 use super::{Key, Value};
 use crate::{Budget, EvaluationError};
 
-/// The items of a list. A clone shares them.
+/// The elements of a list. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Items {
     items: Arc<[Value]>,
-    by: ItemIdentity,
+    identified_by: ItemIdentity,
 }
 
-/// What tells the items of a list apart.
+/// How the elements of a list are identified.
 #[derive(Clone, Debug, Default)]
 pub enum ItemIdentity {
-    /// Their indexes.
+    /// By position.
     #[default]
     Index,
-    /// Themselves; they are scalars.
+    /// By value; the elements are scalars.
     Value,
-    /// These fields, which are scalars.
+    /// By these key fields, which are scalars.
     Fields(Arc<[Key]>),
 }
 
-/// What an item is told apart by.
+/// The key that identifies an element.
 type Identity = Vec<Option<Key>>;
 
 impl Items {
-    /// Items that are told apart in this way.
-    pub fn new(items: impl IntoIterator<Item = Value>, by: ItemIdentity) -> Self {
-        Self { items: items.into_iter().collect(), by }
+    pub fn new(items: impl IntoIterator<Item = Value>, identified_by: ItemIdentity) -> Self {
+        Self { items: items.into_iter().collect(), identified_by }
     }
 
-    /// Whether two lists are the same. What both hold is paid for.
+    /// Whether two lists are equal. Charges for the content compared.
     pub(super) fn is_equal(&self, other: &Self, budget: &mut Budget) -> Result<bool, EvaluationError> {
         if self.len() != other.len() {
             return Ok(false);
         }
-        if matches!(self.by, ItemIdentity::Index) {
+        if matches!(self.identified_by, ItemIdentity::Index) {
             return pairs_are_equal(self.iter().zip(other.iter()), budget);
         }
         let indexes = self.indexes(budget)?;
@@ -57,23 +57,22 @@ impl Items {
         Ok(true)
     }
 
-    /// The items of this list and of another. Where places do not matter, an item of the other takes the place of one that is not
-    /// told apart from it.
-    pub(crate) fn and(&self, other: &Self, budget: &mut Budget) -> Result<Self, EvaluationError> {
-        budget.take_items(self.len() + other.len())?;
-        if matches!(self.by, ItemIdentity::Index) {
+    /// Concatenates two lists. In an unordered list, an element of `other` replaces the element with the same identity.
+    pub(crate) fn concat_with(&self, other: &Self, budget: &mut Budget) -> Result<Self, EvaluationError> {
+        budget.charge_items(self.len() + other.len())?;
+        if matches!(self.identified_by, ItemIdentity::Index) {
             return Ok(self.iter().chain(other.iter()).cloned().collect());
         }
         let mut indexes = self.indexes(budget)?;
-        let mut all = self.to_vec();
+        let mut combined = self.to_vec();
         for item in other.iter() {
-            let next = all.len();
+            let next = combined.len();
             match indexes.entry(self.identity(item, budget)?).or_insert(next) {
-                index if *index == next => all.push(item.clone()),
-                index => all[*index] = item.clone(),
+                index if *index == next => combined.push(item.clone()),
+                index => combined[*index] = item.clone(),
             }
         }
-        Ok(Self::new(all, self.by.clone()))
+        Ok(Self::new(combined, self.identified_by.clone()))
     }
 
     fn indexes(&self, budget: &mut Budget) -> Result<BTreeMap<Identity, usize>, EvaluationError> {
@@ -81,21 +80,21 @@ impl Items {
     }
 
     fn identity(&self, item: &Value, budget: &mut Budget) -> Result<Identity, EvaluationError> {
-        let of = |value: Option<&Value>| value.and_then(scalar);
-        let identity: Identity = match (&self.by, item) {
+        let key_of = |value: Option<&Value>| value.and_then(scalar_key);
+        let identity: Identity = match (&self.identified_by, item) {
             (ItemIdentity::Fields(names), Value::Map(fields)) => {
-                names.iter().map(|name| of(fields.get(name))).collect()
+                names.iter().map(|name| key_of(fields.get(name))).collect()
             }
-            (_, item) => vec![of(Some(item))],
+            (_, item) => vec![key_of(Some(item))],
         };
-        budget.take(1)?;
-        budget.take_bytes(identity.iter().flatten().filter_map(Key::as_str).map(str::len).sum())?;
+        budget.charge(1)?;
+        budget.charge_bytes(identity.iter().flatten().filter_map(Key::as_str).map(str::len).sum())?;
         Ok(identity)
     }
 }
 
-/// A scalar as something that has an order.
-fn scalar(value: &Value) -> Option<Key> {
+/// Converts a scalar to an orderable key.
+fn scalar_key(value: &Value) -> Option<Key> {
     Key::of(value).or_else(|| match value {
         Value::Double(number) => Some(Key::String(number.to_string().into())),
         Value::Duration(span) => Some(Key::String(format!("{span:?}").into())),
@@ -132,6 +131,6 @@ impl FromIterator<Value> for Items {
 
 impl From<Vec<Value>> for Items {
     fn from(items: Vec<Value>) -> Self {
-        Self { items: items.into(), by: ItemIdentity::Index }
+        Self { items: items.into(), identified_by: ItemIdentity::Index }
     }
 }

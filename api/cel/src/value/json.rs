@@ -1,4 +1,4 @@
-//! From JSON and back.
+//! Conversion between CEL values and JSON.
 
 use std::sync::Arc;
 
@@ -6,8 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Number, Value as Json};
 
-use super::{Key, Value};
-use crate::functions::{duration_text, timestamp_text};
+use super::{Key, Value, duration_text, timestamp_text};
 use crate::{Budget, EvaluationError};
 
 impl From<&Json> for Value {
@@ -32,10 +31,11 @@ fn from_number(number: &Number) -> Value {
 }
 
 impl Value {
-    /// The value as JSON. Times and bytes become text; types and a host's values have no form. It is paid for: what a value holds
-    /// many times is one to it, and many in JSON.
+    /// Converts the value to JSON. Timestamps, durations and bytes become strings; types and opaque values cannot be
+    /// converted. Charges the budget, because a value that is shared many times in memory is written out in full each
+    /// time.
     pub fn to_json(&self, budget: &mut Budget) -> Result<Json, EvaluationError> {
-        budget.take(1)?;
+        budget.charge(1)?;
         Ok(match self {
             Self::Null | Self::Optional(None) => Json::Null,
             Self::Bool(flag) => Json::Bool(*flag),
@@ -43,20 +43,20 @@ impl Value {
             Self::Uint(number) => Json::from(*number),
             Self::Double(number) => Number::from_f64(*number)
                 .map(Json::Number)
-                .ok_or_else(|| EvaluationError::invalid(format!("{number} has no form in JSON")))?,
+                .ok_or_else(|| EvaluationError::invalid(format!("{number} cannot be represented in JSON")))?,
             Self::String(text) => {
-                budget.take_bytes(text.len())?;
+                budget.charge_bytes(text.len())?;
                 Json::from(&**text)
             }
             Self::Bytes(bytes) => {
-                budget.take_bytes(bytes.len())?;
+                budget.charge_bytes(bytes.len())?;
                 Json::from(STANDARD.encode(bytes))
             }
             Self::List(items) => items.iter().map(|item| item.to_json(budget)).collect::<Result<_, _>>()?,
             Self::Map(entries) => {
                 let mut entry = |(key, value): (&Key, &Self)| {
                     let key = key.to_string();
-                    budget.take_bytes(key.len())?;
+                    budget.charge_bytes(key.len())?;
                     Ok((key, value.to_json(budget)?))
                 };
                 Json::Object(entries.iter().map(&mut entry).collect::<Result<_, EvaluationError>>()?)
@@ -66,7 +66,7 @@ impl Value {
             Self::Optional(Some(value)) => value.to_json(budget)?,
             Self::Type(_) | Self::Opaque(_) => {
                 return Err(EvaluationError::invalid(format!(
-                    "a value of type {} has no form in JSON",
+                    "a value of type {} cannot be represented in JSON",
                     self.type_name()
                 )));
             }

@@ -1,4 +1,4 @@
-//! Nothing that users write panics, overflows the stack or runs for long.
+//! Tests that no user expression can panic, overflow the stack or run for long.
 
 use proptest::prelude::*;
 use xebec_cel::{Budget, Expression, MAX_DEPTH, MAX_TEXT, Type, Value};
@@ -6,34 +6,34 @@ use xebec_cel::{Budget, Expression, MAX_DEPTH, MAX_TEXT, Type, Value};
 use super::{environment, outcome, variables};
 
 #[test]
-fn a_text_that_is_too_long_or_too_deep_is_refused() {
+fn too_long_or_too_deep_expression_is_rejected() {
     let long = format!("'{}'", "a".repeat(MAX_TEXT));
     assert_eq!(outcome(&long), format!("refused: expression has more than {MAX_TEXT} characters"));
     let deep = format!("refused: expression is nested more than {MAX_DEPTH} levels deep");
-    let many = MAX_TEXT / 4;
+    let count = MAX_TEXT / 4;
     for text in [
-        format!("{}1{}", "(".repeat(many), ")".repeat(many)),
-        format!("1{}", "+1".repeat(many)),
-        format!("object{}", ".a".repeat(many)),
-        format!("{}1", "[".repeat(many)),
-        format!("{}1", "true?1:".repeat(many / 2)),
-        format!("{}1{}", "f(".repeat(many), ")".repeat(many)),
-        format!("[1]{}", ".map(x,x)".repeat(many / 4)),
+        format!("{}1{}", "(".repeat(count), ")".repeat(count)),
+        format!("1{}", "+1".repeat(count)),
+        format!("object{}", ".a".repeat(count)),
+        format!("{}1", "[".repeat(count)),
+        format!("{}1", "true?1:".repeat(count / 2)),
+        format!("{}1{}", "f(".repeat(count), ")".repeat(count)),
+        format!("[1]{}", ".map(x,x)".repeat(count / 4)),
     ] {
         assert_eq!(outcome(&text), deep, "{}", &text[..20]);
     }
 }
 
 #[test]
-fn what_stands_side_by_side_is_not_deep() {
-    let all = vec!["object.name == 'web'"; 2000].join(" && ");
-    assert_eq!(outcome(&all), "true");
+fn wide_expression_does_not_hit_depth_limit() {
+    let conjunction = vec!["object.name == 'web'"; 2000].join(" && ");
+    assert_eq!(outcome(&conjunction), "true");
     let list = format!("size([{}])", "1,".repeat(20_000));
     assert_eq!(outcome(&list), "20000");
 }
 
 #[test]
-fn the_deepest_tree_fits_the_stack_of_a_thread() {
+fn deepest_tree_fits_thread_stack() {
     let parentheses = format!("{}1{}", "(".repeat(MAX_DEPTH - 1), ")".repeat(MAX_DEPTH - 1));
     assert_eq!(outcome(&parentheses), "1");
     let half = MAX_DEPTH / 2 - 1;
@@ -44,22 +44,25 @@ fn the_deepest_tree_fits_the_stack_of_a_thread() {
 }
 
 #[test]
-fn names_that_stand_for_each_other_make_nothing_deep() {
+fn chained_bindings_cannot_bypass_depth_limit() {
     let bound = |open: &str, close: &str, times: usize| {
         let chain = |inner: String, index: usize| {
             let name = format!("a{}", index.saturating_sub(1));
             let value = format!("{}{name}{}", open.repeat(times), close.repeat(times));
             format!("cel.bind(a{index}, {value}, {inner})")
         };
-        let all = (1..60).rev().fold("a59 == a59".to_owned(), chain);
-        format!("cel.bind(a0, 1, {all})")
+        let chained = (1..60).rev().fold("a59 == a59".to_owned(), chain);
+        format!("cel.bind(a0, 1, {chained})")
     };
-    assert_eq!(outcome(&bound("[", "]", 40)), format!("refused: its type has more than {MAX_DEPTH} levels"));
-    assert!(outcome(&bound("dyn([", "])", 20)).starts_with("refused: may make a value of "));
+    assert_eq!(
+        outcome(&bound("[", "]", 40)),
+        format!("refused: expression type is nested more than {MAX_DEPTH} levels deep")
+    );
+    assert!(outcome(&bound("dyn([", "])", 20)).starts_with("refused: result may be nested "));
 }
 
 #[test]
-fn what_is_written_many_times_is_paid_for_as_often() {
+fn json_conversion_charges_for_each_copy_of_shared_value() {
     let twelve = (1..12).rev().fold("a11".to_owned(), |inner, index| {
         let before = format!("a{}", index - 1);
         format!("cel.bind(a{index}, [{before}, {before}, {before}, {before}], {inner})")
@@ -71,7 +74,7 @@ fn what_is_written_many_times_is_paid_for_as_often() {
 }
 
 #[test]
-fn a_budget_ends_what_would_run_for_long() {
+fn budget_stops_expensive_expressions() {
     let ten = "[1,2,3,4,5,6,7,8,9,10]";
     let nested = format!(
         "{ten}.all(a, {ten}.all(b, {ten}.all(c, {ten}.all(d, {ten}.all(e, {ten}.all(f, {ten}.all(g, true)))))))"
@@ -85,28 +88,28 @@ fn a_budget_ends_what_would_run_for_long() {
     let replaced = "'aaaaaaaaaa'.replace('', 'aaaaaaaaaa').replace('', 'aaaaaaaaaaaaaaaaaaaa').replace('', 'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa')".to_owned()
         + &".replace('', 'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa')".repeat(5);
     for expression in [nested, doubled, flattened, replaced, "lists.range(100000000).size() > 0 ".to_owned()] {
-        let expression = Expression::compile(&expression, &environment()).expect("compiles");
+        let expression = Expression::compile(&expression, &environment()).unwrap();
         let mut budget = Budget::new(1_000_000);
-        let error = expression.evaluate(&variables(), &mut budget).expect_err("does too much");
-        assert_eq!(error.to_string(), "call cost exceeds limit: the expression did more work than it may");
-        assert!(budget.is_spent());
+        let error = expression.evaluate(&variables(), &mut budget).expect_err("the budget is exceeded");
+        assert_eq!(error.to_string(), "call cost exceeds limit: the expression ran out of its cost budget");
+        assert!(budget.is_exhausted());
     }
 }
 
-/// Bringing long texts into order, and reading what is known of a time zone, is work like any other.
+/// Sorting long strings and loading time zone data are charged like any other work.
 #[test]
-fn long_texts_and_zones_are_paid_for() {
+fn sorting_long_strings_and_time_zones_are_charged() {
     let long = "a".repeat(10_000);
     let texts = Value::list((0..64).map(|index| Value::text(format!("{long}{index}"))));
     let environment = environment().with("texts", Type::list(Type::String));
     let variables = variables().with("texts", texts);
     let used = |text: &str| {
         let mut budget = Budget::new(1_000_000);
-        let expression = Expression::compile(text, &environment).expect("compiles");
-        expression.evaluate(&variables, &mut budget).expect("there is enough");
-        1_000_000 - budget.left()
+        let expression = Expression::compile(text, &environment).unwrap();
+        expression.evaluate(&variables, &mut budget).expect("the budget is sufficient");
+        1_000_000 - budget.remaining()
     };
-    // 64 texts of 1,000 units, each looked at in about six rounds.
+    // 64 strings of 1,000 units, each compared about six times.
     assert!(used("texts.sort()") > 300_000);
     assert!(used("texts.sortBy(x, x)") > 300_000);
     assert!(used("[3, 1, 2].sort()") < 20);
@@ -114,18 +117,18 @@ fn long_texts_and_zones_are_paid_for() {
 }
 
 #[test]
-fn a_part_of_a_budget_counts_against_the_whole() {
-    let mut whole = Budget::new(100);
-    let mut part = whole.part(30);
-    part.take(10).expect("there are 30");
-    whole.settle(30, &part);
-    assert_eq!(whole.left(), 90);
-    part.take(21).expect_err("there are 20");
-    assert!(part.is_spent());
+fn sub_budget_is_charged_to_parent() {
+    let mut parent = Budget::new(100);
+    let mut part = parent.sub_budget(30);
+    part.charge(10).expect("30 units remain");
+    parent.settle(30, &part);
+    assert_eq!(parent.remaining(), 90);
+    part.charge(21).expect_err("only 20 units remain");
+    assert!(part.is_exhausted());
 }
 
-/// Pieces of which texts are made that the parser nearly understands.
-fn pieces() -> impl Strategy<Value = String> {
+/// Generates nearly valid expressions from syntax fragments.
+fn near_valid_expressions() -> impl Strategy<Value = String> {
     let piece = prop::sample::select(vec![
         "object",
         "text",
@@ -188,7 +191,7 @@ fn pieces() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn any_text_compiles_or_is_refused_and_runs_within_its_budget(text in pieces()) {
+    fn arbitrary_input_never_panics(text in near_valid_expressions()) {
         if let Ok(expression) = Expression::compile(&text, &environment()) {
             let mut budget = Budget::new(10_000);
             drop(expression.evaluate(&variables(), &mut budget));
@@ -196,7 +199,7 @@ proptest! {
     }
 
     #[test]
-    fn integers_are_those_of_rust(a: i64, b: i64) {
+    fn integer_arithmetic_matches_rust(a: i64, b: i64) {
         let expected = |result: Option<i64>, error: &str| result.map_or_else(|| format!("failed: {error}"), |n| n.to_string());
         let overflow = "integer overflow";
         prop_assert_eq!(outcome(&format!("({a}) + ({b})")), expected(a.checked_add(b), overflow));
@@ -207,14 +210,14 @@ proptest! {
     }
 
     #[test]
-    fn text_is_cut_at_code_points(text in "\\PC{0,12}", index in 0_i64..14) {
-        let quoted = serde_json::to_string(&text).expect("a string");
+    fn substring_splits_at_code_points(text in "\\PC{0,12}", index in 0_i64..14) {
+        let quoted = serde_json::to_string(&text).unwrap();
         let count = text.chars().count();
-        let position = usize::try_from(index).expect("not negative");
+        let position = usize::try_from(index).unwrap();
         let found = outcome(&format!("object.text.substring({index})").replace("object.text", &quoted.replace('\u{7f}', "")));
         if position <= count && !text.contains('\u{7f}') {
             let expected: String = text.chars().skip(position).collect();
-            prop_assert_eq!(found, serde_json::to_string(&expected).expect("a string"));
+            prop_assert_eq!(found, serde_json::to_string(&expected).unwrap());
         }
     }
 }

@@ -1,9 +1,9 @@
-//! The functions, each at least once.
+//! Calls every library function at least once.
 
 use super::check;
 
 #[test]
-fn text() {
+fn string_functions() {
     check(&[
         ("text.contains('ell') && text.startsWith('he') && text.endsWith('lo')", "true"),
         ("text.matches('^h.*o$')", "true"),
@@ -39,7 +39,7 @@ fn text() {
 }
 
 #[test]
-fn a_pattern_is_judged_before_it_runs() {
+fn invalid_constant_regex_fails_at_compile_time() {
     let found = super::outcome("text.matches('(')");
     assert!(found.starts_with("refused: invalid matches argument"), "{found}");
     let found = super::outcome("text.matches(object.name + '(')");
@@ -47,7 +47,7 @@ fn a_pattern_is_judged_before_it_runs() {
 }
 
 #[test]
-fn lists_and_sets() {
+fn list_and_set_functions() {
     check(&[
         ("[1, 2, 2].isSorted() && ![2, 1].isSorted()", "true"),
         ("[1, 3].sum() + [].sum()", "4"),
@@ -70,11 +70,11 @@ fn lists_and_sets() {
 }
 
 #[test]
-fn conversions() {
+fn type_conversions() {
     check(&[
         ("int('42') + int(2.9) + int(3u)", "47"),
         ("int(1e30)", "failed: integer overflow"),
-        ("int('x')", "failed: type conversion error: \"x\" is no int"),
+        ("int('x')", "failed: type conversion error: \"x\" is not a valid int"),
         ("uint(-1)", "failed: integer overflow"),
         ("double('1.5') + double(1)", "2.5"),
         ("string(1) + string(true) + string(1.5) + string(b'x')", "\"1true1.5x\""),
@@ -85,7 +85,7 @@ fn conversions() {
 }
 
 #[test]
-fn times() {
+fn timestamp_and_duration_functions() {
     check(&[
         ("timestamp('2024-02-29T10:20:30.5Z').getFullYear()", "2024"),
         ("timestamp('2024-02-29T10:20:30.5Z').getMonth()", "1"),
@@ -103,14 +103,14 @@ fn times() {
         ("duration('90m').getHours() + duration('90m').getMinutes() + duration('1.5s').getMilliseconds()", "1591"),
         ("duration('-90.5s').getMinutes() * 100000 + duration('-90.5s').getMilliseconds()", "-190500"),
         ("duration('-1.5s')", "\"-1.5s\""),
-        ("duration('1x')", "failed: type conversion error: \"1x\" is no duration"),
-        ("timestamp('yesterday')", "failed: type conversion error: \"yesterday\" is no timestamp"),
+        ("duration('1x')", "failed: type conversion error: \"1x\" is not a valid duration"),
+        ("timestamp('yesterday')", "failed: type conversion error: \"yesterday\" is not a valid timestamp"),
         ("timestamp(0)", "\"1970-01-01T00:00:00Z\""),
     ]);
 }
 
 #[test]
-fn networks() {
+fn ip_and_cidr_functions() {
     check(&[
         ("isIP('127.0.0.1') && isIP('::1') && !isIP('1.2.3') && !isIP('::ffff:1.2.3.4')", "true"),
         ("ip('fe80::1').isLinkLocalUnicast() && ip('127.0.0.1').isLoopback() && ip('0.0.0.0').isUnspecified()", "true"),
@@ -135,7 +135,7 @@ fn networks() {
 }
 
 #[test]
-fn versions() {
+fn semver_functions() {
     check(&[
         ("semver('1.2.3').isLessThan(semver('1.10.0'))", "true"),
         (
@@ -147,12 +147,12 @@ fn versions() {
         ("semver('1.2.3').compareTo(semver('1.2.4'))", "-1"),
         ("isSemver('1.2') || isSemver('v1.2.3') || isSemver('01.2.3')", "false"),
         ("isSemver('v1.2', true) && semver('v01.2', true) == semver('1.2.0')", "true"),
-        ("semver('x')", "failed: \"x\" is no semantic version"),
+        ("semver('x')", "failed: \"x\" is not a valid semantic version"),
     ]);
 }
 
 #[test]
-fn urls() {
+fn url_functions() {
     check(&[
         ("url('https://user@example.com:80/a b?k=1&k=2&l=%20').getHost()", "\"example.com:80\""),
         (

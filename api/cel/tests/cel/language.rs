@@ -3,7 +3,7 @@
 use super::check;
 
 #[test]
-fn literals_are_what_they_say() {
+fn literals_evaluate_to_their_values() {
     check(&[
         ("1", "1"),
         ("-9223372036854775808", "-9223372036854775808"),
@@ -25,7 +25,7 @@ fn literals_are_what_they_say() {
 }
 
 #[test]
-fn operators_bind_as_in_cel() {
+fn operators_follow_cel_precedence() {
     check(&[
         ("1 + 2 * 3", "7"),
         ("(1 + 2) * 3", "9"),
@@ -47,7 +47,7 @@ fn operators_bind_as_in_cel() {
 }
 
 #[test]
-fn numbers_compare_by_what_they_are_worth() {
+fn numbers_compare_by_value_across_types() {
     check(&[
         ("1 < 1.5", "true"),
         ("2u > 1", "true"),
@@ -63,7 +63,7 @@ fn numbers_compare_by_what_they_are_worth() {
 }
 
 #[test]
-fn an_operand_that_decides_hides_the_failure_of_another() {
+fn short_circuit_operand_absorbs_errors() {
     check(&[
         ("object.missing || true", "true"),
         ("true || object.missing", "true"),
@@ -76,7 +76,7 @@ fn an_operand_that_decides_hides_the_failure_of_another() {
 }
 
 #[test]
-fn fields_are_there_or_not() {
+fn field_selection_and_presence_tests() {
     check(&[
         ("object.spec.replicas", "3"),
         ("object['name']", "\"web\""),
@@ -94,7 +94,7 @@ fn fields_are_there_or_not() {
 }
 
 #[test]
-fn optionals_go_through_what_is_absent() {
+fn optional_chaining_handles_missing_values() {
     check(&[
         ("object.?spec.?replicas.orValue(0)", "3"),
         ("object.?status.replicas.orValue(0)", "0"),
@@ -113,7 +113,7 @@ fn optionals_go_through_what_is_absent() {
 }
 
 #[test]
-fn macros_look_at_each_item() {
+fn comprehension_macros_iterate_over_elements() {
     check(&[
         ("object.spec.ports.all(p, p > 50)", "true"),
         ("object.labels.exists(k, object.labels[k] == 'shop')", "true"),

@@ -1,4 +1,4 @@
-//! The language from outside: what expressions evaluate to, what is refused, and that nothing users write can hold a thread.
+//! Black-box tests of the CEL crate: evaluation results, compile errors, and resource limits on user expressions.
 
 mod bounds;
 mod functions;
@@ -7,7 +7,7 @@ mod types;
 
 use xebec_cel::{Bindings, Budget, Environment, EnvironmentBuilder, Expression, Type, Value, Variables};
 
-/// Some variables of unknown type, and their values.
+/// The value of the `object` variable, which has type `dyn`.
 const OBJECT: &str = r#"{"name": "web", "spec": {"replicas": 3, "ports": [80, 443], "ratio": 0.5, "paused": false, "none": null},
     "labels": {"app": "shop", "tier": "front"}}"#;
 
@@ -16,11 +16,11 @@ pub(crate) fn environment() -> Environment {
 }
 
 pub(crate) fn variables() -> Variables {
-    let object: serde_json::Value = serde_json::from_str(OBJECT).expect("JSON");
+    let object: serde_json::Value = serde_json::from_str(OBJECT).expect("the input is valid JSON");
     Variables::new().with("object", Value::from(&object)).with("text", Value::text("hello"))
 }
 
-/// What an expression comes to, or why not: as one text, for tables.
+/// Returns the result or error of an expression as a string, for table tests.
 pub(crate) fn outcome(text: &str) -> String {
     let variables = variables();
     outcome_with(text, &environment(), &variables)
@@ -40,14 +40,14 @@ pub(crate) fn outcome_with(text: &str, environment: &Environment, bindings: &dyn
     }
 }
 
-/// Each expression beside what it comes to.
+/// Asserts that each expression has the expected outcome.
 pub(crate) fn check(table: &[(&str, &str)]) {
-    let wrong: Vec<String> = table
+    let mismatches: Vec<String> = table
         .iter()
         .filter_map(|(text, expected)| {
             let found = outcome(text);
             (found != *expected).then(|| format!("{text}\n  expected {expected}\n  found    {found}"))
         })
         .collect();
-    assert!(wrong.is_empty(), "{} wrong:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} wrong:\n{}", mismatches.len(), mismatches.join("\n"));
 }

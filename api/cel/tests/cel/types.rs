@@ -1,21 +1,21 @@
-//! What the checker knows, and how it says what is wrong.
+//! Tests type checking and its error messages.
 
 use xebec_cel::{EnvironmentBuilder, Expression, Type, Value, Variables};
 
 use super::{environment, outcome_with};
 
-fn refusal(text: &str) -> String {
-    let found = Expression::compile(text, &typed());
-    found.expect_err("refused").message
+fn compile_error(text: &str) -> String {
+    let found = Expression::compile(text, &typed_environment());
+    found.expect_err("compilation fails").message
 }
 
-fn typed() -> xebec_cel::Environment {
+fn typed_environment() -> xebec_cel::Environment {
     let spec = Type::object("spec", [("replicas", Type::Int), ("names", Type::list(Type::String))]);
     EnvironmentBuilder::standard().build().with("self", Type::object("self", [("spec", spec)]))
 }
 
 #[test]
-fn names_fields_and_operands_are_checked_before_anything_runs() {
+fn names_fields_and_operands_are_checked_at_compile_time() {
     let table = [
         ("self.spec.replica > 1", "undefined field 'replica'"),
         ("oldSelf == self", "undeclared reference to 'oldSelf' (in container '')"),
@@ -27,16 +27,16 @@ fn names_fields_and_operands_are_checked_before_anything_runs() {
         ("self.spec.names['a']", "found no matching overload for '_[_]' applied to '(list(string), string)'"),
     ];
     for (text, expected) in table {
-        assert_eq!(refusal(text), expected, "{text}");
+        assert_eq!(compile_error(text), expected, "{text}");
     }
 }
 
 #[test]
-fn an_error_says_where() {
-    let error = Expression::compile("1 == 1 &&\n  foo.bar", &environment()).expect_err("refused");
+fn compile_error_reports_position() {
+    let error = Expression::compile("1 == 1 &&\n  foo.bar", &environment()).unwrap_err();
     let expected = "ERROR: <input>:2:3: undeclared reference to 'foo' (in container '')\n |   foo.bar\n | ..^";
     assert_eq!(error.to_string(), expected);
-    let error = Expression::compile("(1 + ", &environment()).expect_err("refused");
+    let error = Expression::compile("(1 + ", &environment()).unwrap_err();
     assert_eq!(
         error.to_string(),
         "ERROR: <input>:1:6: Syntax error: unexpected the end of the expression\n | (1 + \n | .....^"
@@ -44,16 +44,16 @@ fn an_error_says_where() {
 }
 
 #[test]
-fn a_result_can_be_held_to_a_type() {
-    let compile = |text, of| Expression::compile_to(text, of, &environment());
-    compile("object.a", &Type::Bool).expect("may be a bool");
+fn compile_to_enforces_result_type() {
+    let compile = |text, result_type| Expression::compile_to(text, result_type, &environment());
+    compile("object.a", &Type::Bool).expect("dyn is accepted as bool");
     compile("1 < 2", &Type::Bool).expect("is a bool");
-    assert_eq!(compile("1 + 2", &Type::Bool).expect_err("no bool").message, "must evaluate to bool, not int");
-    assert_eq!(compile("null", &Type::Bool).expect_err("no bool").message, "must evaluate to bool, not null");
+    assert_eq!(compile("1 + 2", &Type::Bool).expect_err("not a bool").message, "must evaluate to bool, not int");
+    assert_eq!(compile("null", &Type::Bool).expect_err("not a bool").message, "must evaluate to bool, not null");
 }
 
 #[test]
-fn a_variable_may_have_a_dotted_name() {
+fn variable_name_may_contain_dots() {
     let environment = environment().with("variables.total", Type::Int);
     let variables = Variables::new().with("variables.total", Value::Int(3));
     assert_eq!(outcome_with("variables.total + 1", &environment, &variables), "4");
@@ -61,12 +61,12 @@ fn a_variable_may_have_a_dotted_name() {
         outcome_with("variables.totals", &environment, &variables),
         "refused: undeclared reference to 'variables' (in container '')"
     );
-    let expression = Expression::compile("[1].all(n, variables.total > n)", &environment).expect("compiles");
+    let expression = Expression::compile("[1].all(n, variables.total > n)", &environment).unwrap();
     assert!(expression.uses("variables.total") && !expression.uses("object"));
 }
 
 #[test]
-fn objects_are_written_part_by_part() {
+fn object_literals_check_nested_types() {
     let environment = environment().with_objects("Object").with_objects("JSONPatch");
     let outcome = |text| outcome_with(text, &environment, &super::variables());
     assert_eq!(

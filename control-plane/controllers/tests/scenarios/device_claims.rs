@@ -1,16 +1,16 @@
-//! Claims of devices from their making to their end.
+//! The lifecycle of ResourceClaims, from creation to deletion.
 
 use serde_json::Value;
 
-use super::support::crash::same_end;
+use super::support::crash::assert_crash_consistent;
 use super::*;
 
 const PROTECTION: &str = "resource.kubernetes.io/delete-protection";
 
-/// A pod with one claim; `with_what` is merged into it.
-fn claiming(name: &str, source: &str, of: &str, with_what: Value) -> Value {
-    let pod = pod(name, "train", json!({"spec": {"resourceClaims": [{"name": "gpu", source: of}]}}));
-    with(pod, with_what)
+/// Returns a pod with one resource claim; `overrides` is merged into it.
+fn pod_with_claim(name: &str, source: &str, source_name: &str, overrides: Value) -> Value {
+    let pod = pod(name, "train", json!({"spec": {"resourceClaims": [{"name": "gpu", source: source_name}]}}));
+    with(pod, overrides)
 }
 
 fn template() -> Value {
@@ -20,7 +20,7 @@ fn template() -> Value {
         "metadata": {"name": "one-gpu", "namespace": "default"}, "spec": {"metadata": metadata, "spec": spec}})
 }
 
-/// A claim that has a device, and these users.
+/// Returns an allocated claim that is reserved for these pods.
 fn allocated(users: &[(&str, &str)]) -> Value {
     let user = |(name, uid): &(&str, &str)| json!({"resource": "pods", "name": name, "uid": uid});
     let users: Vec<Value> = users.iter().map(user).collect();
@@ -33,16 +33,16 @@ fn claims(cluster: &Cluster) -> Vec<&Value> {
     cluster.all(Resource::DEVICE_CLAIMS)
 }
 
-fn the_pod(name: &str) -> ObjectRef {
+fn pod_ref(name: &str) -> ObjectRef {
     ObjectRef::new(Resource::PODS, "default", name)
 }
 
 #[test]
-fn a_pod_gets_the_claim_of_its_template_and_takes_it_along() {
-    let trainer = claiming("trainer", "resourceClaimTemplateName", "one-gpu", json!({}));
+fn claim_is_created_from_the_template_and_deleted_when_the_pod_ends() {
+    let trainer = pod_with_claim("trainer", "resourceClaimTemplateName", "one-gpu", json!({}));
     let mut cluster = Cluster::of([trainer]);
-    let told = cluster.would(Controller::DeviceClaim, &the_pod("trainer"));
-    assert!(told.contains("Warning FailedResourceClaimCreation: PodResourceClaim gpu: "), "{told}");
+    let output = cluster.describe_reconcile(Controller::DeviceClaim, &pod_ref("trainer"));
+    assert!(output.contains("Warning FailedResourceClaimCreation: PodResourceClaim gpu: "), "{output}");
     cluster.settle();
     assert!(claims(&cluster).is_empty());
 
@@ -54,22 +54,22 @@ fn a_pod_gets_the_claim_of_its_template_and_takes_it_along() {
     assert_eq!(claim["metadata"]["ownerReferences"][0]["name"], "trainer");
     assert_eq!(claim["spec"], template()["spec"]["spec"]);
     let name = claim["metadata"]["name"].clone();
-    let statuses = &cluster.get(&the_pod("trainer")).unwrap()["status"]["resourceClaimStatuses"];
+    let statuses = &cluster.get(&pod_ref("trainer")).unwrap()["status"]["resourceClaimStatuses"];
     assert_eq!(*statuses, json!([{"name": "gpu", "resourceClaimName": name}]));
 
-    cluster.edit(&the_pod("trainer"), json!({"status": {"phase": "Succeeded"}}));
+    cluster.edit(&pod_ref("trainer"), json!({"status": {"phase": "Succeeded"}}));
     cluster.settle();
-    assert!(claims(&cluster).is_empty(), "it is not needed any more, though the pod is still there");
+    assert!(claims(&cluster).is_empty(), "the claim is deleted although the terminated pod still exists");
 }
 
 #[test]
-fn a_pod_has_its_claim_made_and_is_told_its_name() {
+fn created_claim_is_recorded_in_the_pod_status() {
     let uid = json!({"metadata": {"uid": "uid-of-trainer"}});
-    let trainer = claiming("trainer", "resourceClaimTemplateName", "one-gpu", uid);
+    let trainer = pod_with_claim("trainer", "resourceClaimTemplateName", "one-gpu", uid);
     check(
         &Cluster::of([template(), trainer]),
         Controller::DeviceClaim,
-        &the_pod("trainer"),
+        &pod_ref("trainer"),
         expect![[r#"
             create resourceclaims.resource.k8s.io/default/trainer-gpu-gp2hd {"metadata":{"annotations":{"resource.kubernetes.io/pod-claim-name":"gpu"},"labels":{"team":"ml"}},"spec":{"devices":{"requests":[{"exactly":{"deviceClassName":"gpu"},"name":"one"}]}}}
             and then patch status pods/default/trainer@3 {"status":{"resourceClaimStatuses":[{"name":"gpu","resourceClaimName":"trainer-gpu-gp2hd"}]}}
@@ -78,18 +78,18 @@ fn a_pod_has_its_claim_made_and_is_told_its_name() {
 }
 
 #[test]
-fn whoever_takes_over_goes_on_with_a_claim_where_it_stands() {
+fn claim_lifecycle_resumes_after_leader_changes() {
     let uid = json!({"metadata": {"uid": "uid-of-trainer"}});
-    let objects = || vec![template(), claiming("trainer", "resourceClaimTemplateName", "one-gpu", uid.clone())];
-    let actions = same_end(&[Resource::DEVICE_CLAIMS, Resource::PODS], &objects, &|cluster| {
+    let objects = || vec![template(), pod_with_claim("trainer", "resourceClaimTemplateName", "one-gpu", uid.clone())];
+    let actions = assert_crash_consistent(&[Resource::DEVICE_CLAIMS, Resource::PODS], &objects, &|cluster| {
         cluster.settle();
         let claim = reference(claims(cluster)[0]);
-        let given = allocated(&[("trainer", "uid-of-trainer")])["status"].clone();
-        cluster.edit(&claim, json!({"metadata": {"finalizers": [PROTECTION]}, "status": given}));
-        cluster.edit(&the_pod("trainer"), json!({"spec": {"nodeName": "n1"}}));
+        let status = allocated(&[("trainer", "uid-of-trainer")])["status"].clone();
+        cluster.edit(&claim, json!({"metadata": {"finalizers": [PROTECTION]}, "status": status}));
+        cluster.edit(&pod_ref("trainer"), json!({"spec": {"nodeName": "n1"}}));
         cluster.settle();
         assert!(claims(cluster)[0]["status"]["allocation"].is_object());
-        cluster.edit(&the_pod("trainer"), json!({"status": {"phase": "Succeeded"}}));
+        cluster.edit(&pod_ref("trainer"), json!({"status": {"phase": "Succeeded"}}));
         cluster.settle();
         assert!(claims(cluster).is_empty());
     });
@@ -103,20 +103,21 @@ fn whoever_takes_over_goes_on_with_a_claim_where_it_stands() {
 }
 
 #[test]
-fn devices_are_taken_back_when_the_last_pod_has_ended() {
+fn claim_is_deallocated_when_the_last_pod_ends() {
     let on_n1 = |uid: &str| json!({"metadata": {"uid": uid}, "spec": {"nodeName": "n1"}});
-    let [first, second] = ["first", "second"].map(|name| claiming(name, "resourceClaimName", "shared", on_n1(name)));
+    let [first, second] =
+        ["first", "second"].map(|name| pod_with_claim(name, "resourceClaimName", "shared", on_n1(name)));
     let mut cluster = Cluster::of([first, second, allocated(&[("first", "first"), ("gone", "gone")])]);
     cluster.settle();
     let users = |cluster: &Cluster| -> Vec<Value> {
         let users = claims(cluster)[0]["status"]["reservedFor"].as_array().cloned().unwrap_or_default();
         users.into_iter().map(|user| user["name"].clone()).collect()
     };
-    assert_eq!(users(&cluster), ["first", "second"], "who is gone is removed, and who runs is noted");
-    cluster.edit(&the_pod("first"), json!({"status": {"phase": "Failed"}}));
+    assert_eq!(users(&cluster), ["first", "second"], "the deleted pod is removed and the running pod is added");
+    cluster.edit(&pod_ref("first"), json!({"status": {"phase": "Failed"}}));
     cluster.settle();
     assert_eq!(users(&cluster), ["second"]);
-    cluster.remove(&the_pod("second"));
+    cluster.remove(&pod_ref("second"));
     cluster.settle();
     let claim = claims(&cluster)[0];
     assert!(claim["status"].get("allocation").is_none(), "{claim}");
@@ -124,14 +125,14 @@ fn devices_are_taken_back_when_the_last_pod_has_ended() {
 }
 
 #[test]
-fn a_claim_that_is_deleted_waits_for_its_pod() {
-    let runs = json!({"metadata": {"uid": "first"}, "spec": {"nodeName": "n1"}});
-    let pod = claiming("first", "resourceClaimName", "shared", runs);
+fn claim_deletion_waits_for_its_pod() {
+    let scheduled = json!({"metadata": {"uid": "first"}, "spec": {"nodeName": "n1"}});
+    let pod = pod_with_claim("first", "resourceClaimName", "shared", scheduled);
     let deleted = with(allocated(&[("first", "first")]), json!({"metadata": {"deletionTimestamp": START}}));
     let mut cluster = Cluster::of([pod, deleted]);
     cluster.settle();
     assert_eq!(claims(&cluster).len(), 1);
-    cluster.remove(&the_pod("first"));
+    cluster.remove(&pod_ref("first"));
     cluster.settle();
     assert!(claims(&cluster).is_empty());
 }

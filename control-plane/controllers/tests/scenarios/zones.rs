@@ -1,8 +1,8 @@
-//! Many nodes of a zone fall silent at once: what becomes of their pods.
+//! Eviction rate limits when many nodes of a zone become unreachable at once.
 
 use super::*;
 
-/// So many nodes without a zone, each with a pod that tolerates its silence for ten seconds.
+/// Returns `count` nodes without a zone, each with a pod that tolerates the unreachable taint for ten seconds.
 fn nodes_with_pods(count: usize) -> (Vec<String>, Cluster) {
     let names: Vec<String> = (1..=count).map(|number| format!("n{number:02}")).collect();
     let nodes = names.iter().map(|name| node(name, "True"));
@@ -15,31 +15,35 @@ fn nodes_with_pods(count: usize) -> (Vec<String>, Cluster) {
     (names, cluster)
 }
 
-/// Time passes in which these nodes speak, and the others are silent.
-fn pass(cluster: &mut Cluster, seconds: u64, speaking: &[String]) {
-    cluster.pass(seconds, |cluster| {
-        for name in speaking {
-            let key = cluster.world.heard(name, at(cluster.now).uptime);
+/// Advances time while only the `alive` nodes send heartbeats.
+fn pass(cluster: &mut Cluster, seconds: u64, alive: &[String]) {
+    cluster.advance_time(seconds, |cluster| {
+        for name in alive {
+            let key = cluster.state.record_heartbeat(name, at(cluster.now).uptime);
             cluster.due.extend(key);
             let node = ObjectRef::cluster(Resource::NODES, name);
-            // As its session does, which leaves alone what the leader has made Unknown.
+            // Mimics the node's session, which leaves the leader's Unknown conditions alone.
             if cluster.get(&node).unwrap()["status"]["conditions"] == json!([]) {
                 cluster.edit(&node, json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}));
             }
         }
-        cluster.world.check_isolation(at(cluster.now).uptime);
+        cluster.state.check_isolation(at(cluster.now).uptime);
     });
 }
 
-fn names(objects: Vec<&serde_json::Value>, wanted: impl Fn(&serde_json::Value) -> bool) -> Vec<&str> {
-    objects.into_iter().filter(|object| wanted(object)).map(|one| one["metadata"]["name"].as_str().unwrap()).collect()
+fn names(objects: Vec<&serde_json::Value>, predicate: impl Fn(&serde_json::Value) -> bool) -> Vec<&str> {
+    objects
+        .into_iter()
+        .filter(|object| predicate(object))
+        .map(|object| object["metadata"]["name"].as_str().unwrap())
+        .collect()
 }
 
 fn evicted(cluster: &Cluster) -> Vec<&str> {
     names(cluster.all(Resource::PODS), |pod| pod["metadata"]["deletionTimestamp"].is_string())
 }
 
-/// The nodes with a taint of this effect.
+/// Returns the nodes that have a taint with this effect.
 fn tainted<'a>(cluster: &'a Cluster, effect: &str) -> Vec<&'a str> {
     names(cluster.all(Resource::NODES), |node| {
         node["spec"]["taints"].as_array().is_some_and(|taints| taints.iter().any(|taint| taint["effect"] == effect))
@@ -47,13 +51,13 @@ fn tainted<'a>(cluster: &'a Cluster, effect: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn pods_wait_while_most_nodes_of_their_zone_are_silent() {
+fn no_eviction_while_most_nodes_of_a_zone_are_unreachable() {
     let (names, mut cluster) = nodes_with_pods(6);
     pass(&mut cluster, 5, &names);
     pass(&mut cluster, 60, &names[..2]);
     assert_eq!(tainted(&cluster, "NoSchedule"), names[2..]);
     assert_eq!((tainted(&cluster, "NoExecute"), evicted(&cluster)), (vec![], vec![]));
-    // Those that are still away when the others are back have as much time as any that are lost.
+    // Nodes that are still unreachable when the others recover get the full toleration time.
     pass(&mut cluster, 8, &names[..4]);
     assert_eq!((tainted(&cluster, "NoExecute"), evicted(&cluster)), (vec!["n05", "n06"], vec![]));
     pass(&mut cluster, 6, &names[..4]);
@@ -61,7 +65,7 @@ fn pods_wait_while_most_nodes_of_their_zone_are_silent() {
 }
 
 #[test]
-fn a_node_that_does_not_count_waits_for_its_zone_too() {
+fn zone_rate_limit_also_applies_to_excluded_nodes() {
     let (names, mut cluster) = nodes_with_pods(7);
     let label = json!({"metadata": {"labels": {"node.kubernetes.io/exclude-disruption": "yes"}}});
     cluster.edit(&ObjectRef::cluster(Resource::NODES, &names[6]), label);
@@ -73,7 +77,7 @@ fn a_node_that_does_not_count_waits_for_its_zone_too() {
 }
 
 #[test]
-fn a_zone_without_any_ready_node_is_given_up_while_others_have_some() {
+fn fully_down_zone_is_evicted_while_other_zones_have_ready_nodes() {
     let zone = |name: &str| json!({"metadata": {"labels": {"topology.kubernetes.io/zone": name}}});
     let (names, mut cluster) = nodes_with_pods(5);
     for (number, name) in names.iter().enumerate() {
@@ -83,11 +87,11 @@ fn a_zone_without_any_ready_node_is_given_up_while_others_have_some() {
     pass(&mut cluster, 20, &names[..1]);
     assert_eq!(evicted(&cluster), ["on-n02"]);
     pass(&mut cluster, 30, &names[..1]);
-    assert_eq!(evicted(&cluster), ["on-n03", "on-n04", "on-n05"], "the first is gone by now");
+    assert_eq!(evicted(&cluster), ["on-n03", "on-n04", "on-n05"], "the first evicted pod has been removed by now");
 }
 
 #[test]
-fn in_a_large_zone_one_node_after_another_loses_its_pods() {
+fn large_unhealthy_zone_evicts_at_the_secondary_rate() {
     let (names, mut cluster) = nodes_with_pods(60);
     pass(&mut cluster, 5, &names);
     pass(&mut cluster, 25, &names[..20]);
@@ -99,7 +103,7 @@ fn in_a_large_zone_one_node_after_another_loses_its_pods() {
 }
 
 #[test]
-fn of_three_lost_nodes_one_loses_its_pods_every_ten_seconds() {
+fn three_unreachable_nodes_are_evicted_ten_seconds_apart() {
     let (names, mut cluster) = nodes_with_pods(7);
     pass(&mut cluster, 5, &names);
     pass(&mut cluster, 14, &names[..4]);
@@ -109,20 +113,20 @@ fn of_three_lost_nodes_one_loses_its_pods_every_ten_seconds() {
     pass(&mut cluster, 1, &names[..4]);
     assert_eq!(evicted(&cluster), ["on-n05", "on-n06"]);
     pass(&mut cluster, 30, &names);
-    assert_eq!(evicted(&cluster), ["on-n05", "on-n06"], "the third was back in time");
+    assert_eq!(evicted(&cluster), ["on-n05", "on-n06"], "the third node recovered in time");
 }
 
 #[test]
-fn a_single_lost_node_does_not_wait_for_nodes_that_were_lost_long_ago() {
+fn newly_unreachable_node_does_not_queue_behind_long_lost_nodes() {
     let (names, mut cluster) = nodes_with_pods(7);
     pass(&mut cluster, 5, &names);
     pass(&mut cluster, 60, &names[..5]);
     pass(&mut cluster, 14, &names[..4]);
-    assert_eq!(evicted(&cluster), ["on-n05"], "the pods of the others are gone by now");
+    assert_eq!(evicted(&cluster), ["on-n05"], "the other nodes' pods have been removed by now");
 }
 
 #[test]
-fn pods_stay_ready_while_all_nodes_are_silent_and_until_they_had_time_to_reconnect() {
+fn pods_stay_ready_during_a_total_partition_and_the_reconnect_grace() {
     let (names, mut cluster) = nodes_with_pods(3);
     for name in &names {
         cluster.edit(&ObjectRef::new(Resource::PODS, "default", &format!("on-{name}")), running(name, "10.42.0.1"));
@@ -139,5 +143,5 @@ fn pods_stay_ready_while_all_nodes_are_silent_and_until_they_had_time_to_reconne
     pass(&mut cluster, 4, &names[..2]);
     assert_eq!(unready(&cluster), 0);
     pass(&mut cluster, 3, &names[..2]);
-    assert_eq!(unready(&cluster), 1, "the third node is really lost");
+    assert_eq!(unready(&cluster), 1, "the third node is still unreachable");
 }

@@ -1,130 +1,143 @@
-//! A leader that dies at the worst moment, and another that goes on with what it finds.
+//! Fault injection: crashes the leader after any given action and lets a new leader continue from the stored state.
 
 use serde_json::Value;
-use xebec_api::Object;
-use xebec_controllers::{Action, Key, ObjectChange, ObjectRef, Resource, World};
+use xebec_controllers::{Action, ClusterState, Key, ObjectChange, ObjectRef, Resource};
+use xebec_model::Object;
 
 use super::{Cluster, at, reference, settings};
 
-/// How many actions have been carried out, and after which of them the leader dies.
+/// The number of actions applied so far, and the action after which the leader crashes.
 #[derive(Default)]
-pub struct Crash {
+pub struct CrashPlan {
     done: usize,
     after: Option<usize>,
-    /// What each was, but for its content.
-    told: Vec<String>,
-    /// Nobody leads while things change: whoever settles them sees what there is, and not what went.
-    is_late: bool,
+    /// A summary of each applied action, without its content.
+    action_log: Vec<String>,
+    /// Simulates having no leader while objects change: each settle starts with a new leader, which sees the current
+    /// objects but not the deletions.
+    restarts_on_settle: bool,
 }
 
-/// Plays a story, and again with a crash after each of its actions: it must hold in any case.
-pub fn play(objects: &dyn Fn() -> Vec<Value>, story: &dyn Fn(&mut Cluster)) {
+/// Runs a scenario once without a crash and once with a crash after each of its actions. Its assertions must hold in
+/// every run.
+pub fn run_with_crashes(objects: &dyn Fn() -> Vec<Value>, scenario: &dyn Fn(&mut Cluster)) {
     for after in 0.. {
         let mut cluster = Cluster::of(objects());
         cluster.crash.after = Some(after);
-        story(&mut cluster);
+        scenario(&mut cluster);
         if cluster.crash.done < after {
             return;
         }
     }
 }
 
-/// Plays a story; again with a crash after each of its actions; and with leaders that come too late to see anything happen. The objects of
-/// these kinds must be the same in the end. Gives the actions that are about them, as they are without all that, one a line.
-pub fn same_end(kinds: &[Resource], objects: &dyn Fn() -> Vec<Value>, story: &dyn Fn(&mut Cluster)) -> String {
-    let mut whole = Cluster::of(objects());
-    story(&mut whole);
-    let expected = whole.picture(kinds);
-    play(objects, &|cluster| {
-        story(cluster);
-        assert_eq!(cluster.picture(kinds), expected, "the leader dies after {:?} actions", cluster.crash.after);
+/// Runs a scenario normally, with a crash after each of its actions, and with a new leader after every change, and
+/// asserts that the objects of these kinds always end up the same. Returns the normal run's actions on those kinds, one
+/// per line.
+pub fn assert_crash_consistent(
+    kinds: &[Resource],
+    objects: &dyn Fn() -> Vec<Value>,
+    scenario: &dyn Fn(&mut Cluster),
+) -> String {
+    let mut baseline = Cluster::of(objects());
+    scenario(&mut baseline);
+    let expected = baseline.final_objects(kinds);
+    run_with_crashes(objects, &|cluster| {
+        scenario(cluster);
+        assert_eq!(
+            cluster.final_objects(kinds),
+            expected,
+            "the leader crashes after {:?} actions",
+            cluster.crash.after
+        );
     });
-    let mut late = Cluster::of(objects());
-    late.crash.is_late = true;
-    story(&mut late);
-    assert_eq!(late.picture(kinds), expected, "nobody leads while things change");
+    let mut restarted = Cluster::of(objects());
+    restarted.crash.restarts_on_settle = true;
+    scenario(&mut restarted);
+    assert_eq!(restarted.final_objects(kinds), expected, "no leader is active while objects change");
     let is_about = |line: &&String| kinds.iter().any(|kind| line.contains(&format!(" {kind}/")));
-    let lines: Vec<&str> = whole.crash.told.iter().filter(is_about).map(String::as_str).collect();
+    let lines: Vec<&str> = baseline.crash.action_log.iter().filter(is_about).map(String::as_str).collect();
     lines.join("\n") + "\n"
 }
 
 impl Cluster {
-    /// The objects of these kinds, but for the uids, which tell in which order objects were made.
-    fn picture(&self, kinds: &[Resource]) -> Vec<Value> {
+    /// Returns the objects of these kinds without their UIDs, which depend on the order of creation.
+    fn final_objects(&self, kinds: &[Resource]) -> Vec<Value> {
         let mut objects: Vec<Value> = kinds.iter().flat_map(|kind| self.all(*kind)).cloned().collect();
-        objects.iter_mut().for_each(forget_uids);
+        objects.iter_mut().for_each(strip_uids);
         objects
     }
 
-    /// Carries out the actions of one look, each step of those that are done in order by itself. What comes after a crash is not done.
-    pub fn carry_out(&mut self, key: &Key, actions: &[Action]) {
+    /// Applies the actions of one reconcile, treating each step of an ordered sequence separately. Steps after a crash
+    /// are dropped.
+    pub fn apply_actions(&mut self, key: &Key, actions: &[Action]) {
         for step in actions.iter().flat_map(steps) {
-            match self.act(step) {
-                // As for the registry, this is an answer: whoever died has made it.
-                Err(_) if self.crash.has_happened() && is_there(self, step) => {}
-                done => done.unwrap_or_else(|why| panic!("{key}: {step:?}: {why}")),
+            match self.apply_action(step) {
+                // As with the registry, "already exists" counts as success: the crashed leader created the object.
+                Err(_) if self.crash.has_happened() && already_exists(self, step) => {}
+                done => done.unwrap_or_else(|error| panic!("{key}: {step:?}: {error}")),
             }
             self.crash.done += 1;
-            self.crash.told.extend(brief(step));
+            self.crash.action_log.extend(summarize(step));
             if self.crash.after == Some(self.crash.done) {
-                return self.take_over();
+                return self.elect_new_leader();
             }
         }
     }
 
-    /// Somebody leads from now on, who may not have led before.
-    pub fn begin_to_lead(&mut self) {
-        if self.crash.is_late {
-            self.take_over();
+    /// Starts a new leader if the test simulates leaders that miss all changes.
+    pub fn restart_leader_if_configured(&mut self) {
+        if self.crash.restarts_on_settle {
+            self.elect_new_leader();
         }
     }
 
-    /// Another leader sees the cluster for the first time.
-    pub fn take_over(&mut self) {
-        self.world = World::new(settings());
+    /// Starts a new leader, which rebuilds its state from the stored objects.
+    pub fn elect_new_leader(&mut self) {
+        self.state = ClusterState::with_catalogue(settings(), Box::new(xebec_kinds::Catalogue::default()));
         self.due.clear();
         self.timers.clear();
-        let present = self.objects.iter().map(|(name, (object, revision))| ObjectChange {
+        let stored = self.objects.iter().map(|(name, (object, revision))| ObjectChange {
             object: name.clone(),
-            current: Some(Object::from_value(object.clone()).expect("an object")),
+            current: Some(Object::from_value(object.clone()).unwrap()),
             revision: *revision,
         });
-        let present: Vec<ObjectChange> = present.collect();
-        present.into_iter().for_each(|change| self.show(change));
+        let stored: Vec<ObjectChange> = stored.collect();
+        stored.into_iter().for_each(|change| self.notify(change));
         let nodes = self.all(Resource::NODES).into_iter().map(|node| reference(node).name);
-        let heard: Vec<_> = nodes.collect();
-        heard.iter().for_each(|node| self.due.extend(self.world.heard(node, at(self.now).uptime)));
+        let node_names: Vec<_> = nodes.collect();
+        node_names.iter().for_each(|node| self.due.extend(self.state.record_heartbeat(node, at(self.now).uptime)));
     }
 }
 
-impl Crash {
+impl CrashPlan {
     fn has_happened(&self) -> bool {
         self.after.is_some_and(|after| (1..=self.done).contains(&after))
     }
 }
 
-/// Whether it is to create what there is.
-fn is_there(cluster: &Cluster, step: &Action) -> bool {
+/// Whether the action creates an object that already exists.
+fn already_exists(cluster: &Cluster, step: &Action) -> bool {
     match step {
         Action::Create { object, .. } => cluster.get(&reference(object)).is_some(),
-        Action::Followed { action, .. } => is_there(cluster, action),
+        Action::Followed { action, .. } => already_exists(cluster, action),
         _ => false,
     }
 }
 
-fn forget_uids(value: &mut Value) {
+fn strip_uids(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.remove("uid");
-            fields.values_mut().for_each(forget_uids);
+            fields.values_mut().for_each(strip_uids);
         }
-        Value::Array(items) => items.iter_mut().for_each(forget_uids),
+        Value::Array(items) => items.iter_mut().for_each(strip_uids),
         _ => {}
     }
 }
 
-/// What is done to which object. Events are not told of: they change nothing.
-fn brief(step: &Action) -> Option<String> {
+/// Summarizes an action as its verb and object. Events are omitted, because they change nothing.
+fn summarize(step: &Action) -> Option<String> {
     let line = match step {
         Action::Create { resource, namespace, object } => {
             let name = object["metadata"]["name"].as_str().unwrap_or_default();
@@ -135,7 +148,7 @@ fn brief(step: &Action) -> Option<String> {
         Action::IssueToken { secret, .. } => format!("issue a token to {}", secret.object),
         Action::Scale { target, replicas } => format!("scale {} to {replicas}", target.object),
         Action::Delete { target, .. } => format!("delete {}", target.object),
-        Action::Followed { action, .. } => return brief(action),
+        Action::Followed { action, .. } => return summarize(action),
         Action::Emit(_) | Action::InOrder(_) => return None,
     };
     Some(line)

@@ -1,7 +1,8 @@
-//! A world written down as JSON, the actions of a controller as text, and a tiny cluster that carries them out.
+//! Test support: JSON object builders, a text format for controller actions, and an in-memory cluster that applies
+//! them.
 
-// Each test file uses a part of this.
-#![allow(dead_code, missing_docs, unreachable_pub)]
+// Each test binary uses only part of this module.
+#![allow(dead_code, unreachable_pub)]
 
 pub mod crash;
 
@@ -10,12 +11,12 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
-use xebec_api::{Object, kinds};
 use xebec_controllers::action::Target;
 use xebec_controllers::{
-    Action, Controller, Key, Moment, ObjectChange, ObjectRef, Outcome, Precondition, Propagation, Resource, Settings,
-    World, reconcile, take_in,
+    Action, ClockReading, ClusterState, Controller, Key, ObjectChange, ObjectRef, Outcome, Precondition, Propagation,
+    Resource, Settings, apply_change, reconcile,
 };
+use xebec_model::{Object, kinds};
 
 pub const START: &str = "2030-01-01T00:00:00Z";
 
@@ -27,23 +28,23 @@ pub fn settings() -> Settings {
     }
 }
 
-/// So many seconds after the start, on both clocks.
-pub fn at(seconds: u64) -> Moment {
+/// Returns the time `seconds` after the start, on both clocks.
+pub fn at(seconds: u64) -> ClockReading {
     let uptime = Duration::from_secs(seconds);
     let start: Timestamp = START.parse().unwrap();
-    Moment { wall: start + SignedDuration::try_from(uptime).unwrap(), uptime }
+    ClockReading { wall: start + SignedDuration::try_from(uptime).unwrap(), uptime }
 }
 
-/// The name of an object given as JSON.
+/// Returns the reference to an object given as JSON.
 pub fn reference(object: &Value) -> ObjectRef {
     let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let kind = kinds::find_api_version(text("/apiVersion"), text("/kind"));
-    let resource = kind.map_or_else(|| defined(text("/kind")), Resource::from);
+    let resource = kind.map_or_else(|| custom_resource(text("/kind")), Resource::from);
     ObjectRef::new(resource, text("/metadata/namespace"), text("/metadata/name"))
 }
 
-/// A kind whose definition is people's, so the kind table has none.
-fn defined(kind: &str) -> Resource {
+/// Returns a custom resource, which the kind table does not contain.
+fn custom_resource(kind: &str) -> Resource {
     match kind {
         "GatewayClass" => Resource::GATEWAY_CLASSES,
         "Gateway" => Resource::GATEWAYS,
@@ -55,39 +56,40 @@ fn defined(kind: &str) -> Resource {
         "ReferenceGrant" => Resource::REFERENCE_GRANTS,
         "BackendTLSPolicy" => Resource::BACKEND_TLS_POLICIES,
         "ClusterNetworkPolicy" => Resource::CLUSTER_POLICIES,
-        other => panic!("{other} is no kind we serve"),
+        other => panic!("unknown kind {other}"),
     }
 }
 
-/// Objects and a world that shows them: what the registry and the cache do, in a few lines. Applies preconditions, merge
-/// patches and finalizers as the registry does; knows no defaults and no validation.
+/// A minimal fake of the registry and the watch cache: stored objects and the cluster state built from them. Applies
+/// preconditions, merge patches and finalizers as the registry does, but no defaults and no validation.
 pub struct Cluster {
-    pub world: World,
+    pub state: ClusterState,
     pub objects: BTreeMap<ObjectRef, (Value, u64)>,
     pub revision: u64,
     pub now: u64,
+    /// The keys that are queued for a reconcile.
     pub due: BTreeSet<Key>,
-    /// When keys asked to be looked at again.
+    /// The time at which each requeued key is due.
     pub timers: BTreeMap<Key, u64>,
     uids: u64,
-    crash: crash::Crash,
+    crash: crash::CrashPlan,
 }
 
 impl Cluster {
     pub fn new() -> Self {
         Self {
-            world: World::new(settings()),
+            state: ClusterState::with_catalogue(settings(), Box::new(xebec_kinds::Catalogue::default())),
             objects: BTreeMap::new(),
             revision: 1,
             now: 0,
             due: BTreeSet::new(),
             timers: BTreeMap::new(),
             uids: 0,
-            crash: crash::Crash::default(),
+            crash: crash::CrashPlan::default(),
         }
     }
 
-    /// A cluster of these objects; what is missing of their metadata is made up.
+    /// Returns a cluster with these objects. Missing metadata is filled in.
     pub fn of(objects: impl IntoIterator<Item = Value>) -> Self {
         let mut cluster = Self::new();
         for object in objects {
@@ -104,50 +106,51 @@ impl Cluster {
         self.objects.iter().filter(|(object, _)| object.resource == resource).map(|(_, (value, _))| value).collect()
     }
 
-    /// Creates an object; refused if there is one of the name.
+    /// Creates an object. Fails if the name is taken.
     pub fn create(&mut self, mut object: Value) -> Result<(), String> {
         let name = reference(&object);
         if self.objects.contains_key(&name) {
             return Err(format!("{name} already exists"));
         }
         self.uids += 1;
-        let metadata = object["metadata"].as_object_mut().expect("metadata");
+        let metadata = object["metadata"].as_object_mut().unwrap();
         metadata.entry("uid").or_insert_with(|| json!(format!("uid-{}", self.uids)));
-        metadata.entry("creationTimestamp").or_insert_with(|| json!(at(self.now).stamp()));
+        metadata.entry("creationTimestamp").or_insert_with(|| json!(at(self.now).rfc3339()));
         metadata.entry("generation").or_insert(json!(1));
         self.put(name, object);
         Ok(())
     }
 
-    /// Stores an object as it is.
+    /// Stores an object unchanged.
     pub fn put(&mut self, name: ObjectRef, object: Value) {
         self.revision += 1;
         let deleting = !object["metadata"]["deletionTimestamp"].is_null();
         let listed = |list: &Value| list.as_array().is_some_and(|list| !list.is_empty());
-        let runs = name.resource == Resource::PODS && object["spec"]["nodeName"].is_string();
-        let held = listed(&object["metadata"]["finalizers"]) || listed(&object["spec"]["finalizers"]) || runs;
-        if deleting && !held {
+        let is_on_node = name.resource == Resource::PODS && object["spec"]["nodeName"].is_string();
+        let is_blocked =
+            listed(&object["metadata"]["finalizers"]) || listed(&object["spec"]["finalizers"]) || is_on_node;
+        if deleting && !is_blocked {
             return self.remove(&name);
         }
-        let current = Some(Object::from_value(object.clone()).expect("an object"));
+        let current = Some(Object::from_value(object.clone()).unwrap());
         self.objects.insert(name.clone(), (object, self.revision));
-        self.show(ObjectChange { object: name, current, revision: self.revision });
+        self.notify(ObjectChange { object: name, current, revision: self.revision });
     }
 
-    /// Removes an object at once.
+    /// Removes an object immediately.
     pub fn remove(&mut self, name: &ObjectRef) {
         self.revision += 1;
         self.objects.remove(name);
-        self.show(ObjectChange { object: name.clone(), current: None, revision: self.revision });
+        self.notify(ObjectChange { object: name.clone(), current: None, revision: self.revision });
     }
 
-    fn show(&mut self, change: ObjectChange) {
-        let applied = take_in(&mut self.world, change, at(self.now));
+    fn notify(&mut self, change: ObjectChange) {
+        let applied = apply_change(&mut self.state, change, at(self.now));
         assert!(applied.unreadable.is_none(), "{:?}", applied.unreadable);
         self.due.extend(applied.keys);
     }
 
-    /// Changes an object by a merge patch, as its owner would.
+    /// Applies a merge patch to an object, as a client would.
     pub fn edit(&mut self, name: &ObjectRef, patch: Value) {
         let (mut object, _) = self.objects[name].clone();
         let before = object["spec"].clone();
@@ -161,16 +164,16 @@ impl Cluster {
     fn check(&self, target: &Target) -> Result<(), String> {
         let (object, revision) = self.objects.get(&target.object).ok_or("not found")?;
         if object["metadata"]["uid"] != json!(target.uid) {
-            return Err("another uid".into());
+            return Err("UID mismatch".into());
         }
         match target.precondition {
-            Precondition::Revision(wanted) if wanted != *revision => Err("conflict".into()),
+            Precondition::Revision(expected) if expected != *revision => Err("conflict".into()),
             _ => Ok(()),
         }
     }
 
-    /// Carries out one action, or says why not.
-    pub fn act(&mut self, action: &Action) -> Result<(), String> {
+    /// Applies one action, or returns the reason why it is rejected.
+    pub fn apply_action(&mut self, action: &Action) -> Result<(), String> {
         match action {
             Action::Create { object, .. } => self.create(object.clone()),
             Action::Patch { target, patch, .. } => {
@@ -194,8 +197,8 @@ impl Cluster {
                 Ok(())
             }
             Action::Emit(_) => Ok(()),
-            Action::Followed { action, .. } => self.act(action),
-            Action::InOrder(steps) => steps.iter().try_for_each(|step| self.act(step)),
+            Action::Followed { action, .. } => self.apply_action(action),
+            Action::InOrder(steps) => steps.iter().try_for_each(|step| self.apply_action(step)),
         }
     }
 
@@ -203,36 +206,36 @@ impl Cluster {
         let (mut object, _) = self.objects[name].clone();
         let finalizers = object["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
         let others = finalizers.into_iter().filter(|name| name != "foregroundDeletion" && name != "orphan");
-        let asked = match propagation {
+        let policy_finalizer = match propagation {
             Some(Propagation::Foreground) => Some(json!("foregroundDeletion")),
             Some(Propagation::Orphan) => Some(json!("orphan")),
             _ => None,
         };
-        let finalizers: Vec<Value> = others.chain(asked).collect();
+        let finalizers: Vec<Value> = others.chain(policy_finalizer).collect();
         if grace == Some(0) && finalizers.is_empty() {
             return self.remove(name);
         }
         object["metadata"]["finalizers"] = json!(finalizers);
         if object["metadata"]["deletionTimestamp"].is_null() {
-            object["metadata"]["deletionTimestamp"] = json!(at(self.now + 30).stamp());
+            object["metadata"]["deletionTimestamp"] = json!(at(self.now + 30).rfc3339());
         }
         self.put(name.clone(), object);
     }
 
-    /// Reconciles whatever is due, in order, until nothing is. A refused action fails the test.
+    /// Reconciles queued keys in order until none is left. A rejected action fails the test.
     pub fn settle(&mut self) {
-        self.begin_to_lead();
+        self.restart_leader_if_configured();
         for _ in 0..10_000 {
             let Some(key) = self.due.pop_first() else { return };
-            let actions = self.look(&key).actions;
-            self.carry_out(&key, &actions);
+            let actions = self.reconcile_key(&key).actions;
+            self.apply_actions(&key, &actions);
         }
-        panic!("the controllers do not come to rest: {:?}", self.due);
+        panic!("the controllers did not converge: {:?}", self.due);
     }
 
-    /// One look at a key, and its timer.
-    pub fn look(&mut self, key: &Key) -> Outcome {
-        let outcome = reconcile(&self.world, key, at(self.now));
+    /// Reconciles a key once and updates its requeue timer, without applying the actions.
+    pub fn reconcile_key(&mut self, key: &Key) -> Outcome {
+        let outcome = reconcile(&self.state, key, at(self.now));
         match outcome.requeue {
             Some(wait) => self.timers.insert(key.clone(), self.now + wait.as_secs().max(1)),
             None => self.timers.remove(key),
@@ -240,8 +243,8 @@ impl Cluster {
         outcome
     }
 
-    /// Lets time pass, second by second, with timers and `each` in between.
-    pub fn pass(&mut self, seconds: u64, mut each: impl FnMut(&mut Self)) {
+    /// Advances time second by second, firing timers, calling `each` and settling after each second.
+    pub fn advance_time(&mut self, seconds: u64, mut each: impl FnMut(&mut Self)) {
         for _ in 0..seconds {
             self.now += 1;
             let now = self.now;
@@ -251,16 +254,16 @@ impl Cluster {
         }
     }
 
-    /// What a controller would do about an object, as text.
-    pub fn would(&self, controller: Controller, object: &ObjectRef) -> String {
-        let outcome = reconcile(&self.world, &Key::new(controller, object.clone()), at(self.now));
+    /// Returns, as text, the actions that a controller would take for an object.
+    pub fn describe_reconcile(&self, controller: Controller, object: &ObjectRef) -> String {
+        let outcome = reconcile(&self.state, &Key::new(controller, object.clone()), at(self.now));
         let mut lines: Vec<String> = outcome.actions.iter().map(describe).collect();
         lines.extend(outcome.requeue.map(|wait| format!("again in {wait:?}")));
         if lines.is_empty() { "nothing\n".into() } else { lines.join("\n") + "\n" }
     }
 }
 
-/// RFC 7386.
+/// Applies a JSON merge patch (RFC 7386).
 pub fn merge(into: &mut Value, patch: &Value) {
     let Value::Object(changes) = patch else {
         *into = patch.clone();
@@ -278,7 +281,7 @@ pub fn merge(into: &mut Value, patch: &Value) {
     }
 }
 
-/// An action in a line.
+/// Formats an action as text.
 pub fn describe(action: &Action) -> String {
     match action {
         Action::Create { resource, namespace, object } => {
@@ -308,7 +311,7 @@ pub fn describe(action: &Action) -> String {
             format!("delete {}{}{grace}{propagation}", target.object, precondition(target))
         }
         Action::Emit(event) => {
-            format!("tell {} {} {}: {}", event.regarding, event.kind.as_str(), event.reason, event.message)
+            format!("emit event {} {} {}: {}", event.regarding, event.kind.as_str(), event.reason, event.message)
         }
         Action::InOrder(steps) => steps.iter().map(describe).collect::<Vec<_>>().join("\nand then "),
         Action::Followed { action, event } => {
@@ -324,7 +327,7 @@ fn precondition(target: &Target) -> String {
     }
 }
 
-// Objects to build worlds from.
+// Object builders.
 
 pub fn namespace(name: &str) -> Value {
     json!({
@@ -340,19 +343,19 @@ pub fn node(name: &str, ready: &str) -> Value {
     })
 }
 
-/// A pod with label `app: <app>`; `with` is merged into it.
-pub fn pod(name: &str, app: &str, with: Value) -> Value {
+/// Returns a pod with the label `app: <app>`; `overrides` is merged into it.
+pub fn pod(name: &str, app: &str, overrides: Value) -> Value {
     let mut pod = json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {"name": name, "namespace": "default", "labels": {"app": app}},
         "spec": {"containers": [{"name": "main", "image": "shop"}]},
         "status": {"phase": "Pending"},
     });
-    merge(&mut pod, &with);
+    merge(&mut pod, &overrides);
     pod
 }
 
-/// What makes a pod run and be ready on a node.
+/// Returns a patch that makes a pod running and ready on a node.
 pub fn running(node: &str, address: &str) -> Value {
     json!({
         "spec": {"nodeName": node},

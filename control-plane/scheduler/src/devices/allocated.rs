@@ -1,4 +1,4 @@
-//! Devices that are not to be had: those that claims have, and those that were chosen for claims which do not show them yet.
+//! The unavailable devices: those allocated to claims, and those chosen for claims whose status does not show them yet.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use crate::volumes::ClaimKey;
 
 #[derive(Default)]
 pub(super) struct AllocatedDevices {
-    /// How often a device is taken. More than once only where somebody else has given it away.
+    /// The number of allocations of each device. Above one only if another allocator has also assigned it.
     counts: BTreeMap<DeviceId, usize>,
-    /// What was chosen for a claim, and for which pod.
-    chosen: BTreeMap<ClaimKey, (Arc<str>, Vec<DeviceId>)>,
+    /// The pending allocations: for each claim, the pod and the chosen devices.
+    pending: BTreeMap<ClaimKey, (Arc<str>, Vec<DeviceId>)>,
 }
 
 impl AllocatedDevices {
@@ -25,38 +25,39 @@ impl AllocatedDevices {
 
     pub(super) fn remove(&mut self, devices: &[DeviceId]) {
         for device in devices {
-            let left = self.counts.remove(device).unwrap_or_default().saturating_sub(1);
-            if left > 0 {
-                self.counts.insert(device.clone(), left);
+            let remaining = self.counts.remove(device).unwrap_or_default().saturating_sub(1);
+            if remaining > 0 {
+                self.counts.insert(device.clone(), remaining);
             }
         }
     }
 
-    /// Devices were chosen for a pod's claim.
+    /// Records a pending allocation for a pod's claim.
     pub(super) fn choose(&mut self, claim: &ClaimKey, pod: &str, devices: Vec<DeviceId>) {
         self.add(&devices);
-        self.chosen.insert(claim.clone(), (pod.into(), devices));
+        self.pending.insert(claim.clone(), (pod.into(), devices));
     }
 
-    /// Whether devices were chosen for the claim, and it does not show them yet.
-    pub(super) fn is_chosen_for(&self, claim: &ClaimKey) -> bool {
-        self.chosen.contains_key(claim)
+    /// Whether the claim has a pending allocation.
+    pub(super) fn has_pending_allocation(&self, claim: &ClaimKey) -> bool {
+        self.pending.contains_key(claim)
     }
 
-    /// The same on behalf of this pod.
-    pub(super) fn is_chosen_by(&self, pod: &str, claim: &ClaimKey) -> bool {
-        self.chosen.get(claim).is_some_and(|(of, _)| **of == *pod)
+    /// Whether the claim has a pending allocation for this pod.
+    pub(super) fn has_pending_allocation_for_pod(&self, pod: &str, claim: &ClaimKey) -> bool {
+        self.pending.get(claim).is_some_and(|(owner, _)| **owner == *pod)
     }
 
-    /// The claim shows what it has, or is gone.
-    pub(super) fn settle(&mut self, claim: &ClaimKey) -> Vec<DeviceId> {
-        let (_, devices) = self.chosen.remove(claim).unwrap_or_default();
+    /// Drops a claim's pending allocation, because its status now shows the devices or it was deleted. Returns the
+    /// devices.
+    pub(super) fn take_pending(&mut self, claim: &ClaimKey) -> Vec<DeviceId> {
+        let (_, devices) = self.pending.remove(claim).unwrap_or_default();
         self.remove(&devices);
         devices
     }
 
-    /// What was chosen for the claim on behalf of this pod will not be written.
-    pub(super) fn give_up(&mut self, claim: &ClaimKey, pod: &str) -> Vec<DeviceId> {
-        if self.is_chosen_by(pod, claim) { self.settle(claim) } else { Vec::new() }
+    /// Releases a claim's pending allocation if it was made for this pod. Returns the devices.
+    pub(super) fn release_pending(&mut self, claim: &ClaimKey, pod: &str) -> Vec<DeviceId> {
+        if self.has_pending_allocation_for_pod(pod, claim) { self.take_pending(claim) } else { Vec::new() }
     }
 }

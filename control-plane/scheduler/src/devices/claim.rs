@@ -1,14 +1,14 @@
-//! A claim as the scheduler reads it: the devices that it has, or what it asks for.
+//! The scheduler's view of a ResourceClaim: its allocated devices or its requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use k8s_openapi::api::resource::v1 as resource;
-use xebec_api::cel::devices::DeviceSelector;
-use xebec_api::device_claim::DeviceClaimFacts;
-use xebec_api::fit::{SelectorTerm, selector_term};
-use xebec_api::kinds::POD;
-use xebec_api::{Object, ObjectError};
+use xebec_model::cel::devices::DeviceSelector;
+use xebec_model::devices::device_claim::DeviceClaimInfo;
+use xebec_model::fit::{SelectorTerm, selector_term};
+use xebec_model::kinds::POD;
+use xebec_model::{Object, ObjectError};
 
 use super::DeviceId;
 use crate::volumes::ClaimKey;
@@ -18,53 +18,52 @@ const ALL: &str = "All";
 
 pub(super) struct Claim {
     pub(super) uid: Arc<str>,
-    /// The uid of the pod that it was made for, if it was.
+    /// The UID of the pod that the claim was created for, if any.
     pub(super) owner: Option<Arc<str>>,
     pub(super) is_deleting: bool,
-    /// The uids of those who use it.
+    /// The UIDs in `reservedFor`.
     pub(super) consumers: BTreeSet<Arc<str>>,
-    pub(super) state: State,
+    pub(super) state: ClaimState,
 }
 
-pub(super) enum State {
-    /// It has devices.
+pub(super) enum ClaimState {
     Allocated {
-        /// Those that nobody else may have.
+        /// The devices held exclusively, that is, without admin access.
         devices: Vec<DeviceId>,
-        /// From where they can be had; `None`: from everywhere.
-        reach: Option<Vec<SelectorTerm>>,
+        /// The nodes that can access the devices; `None` for all nodes.
+        accessible_from: Option<Vec<SelectorTerm>>,
     },
-    /// It asks for some.
-    Open(Arc<ClaimRequests>),
-    /// It asks for what nobody can give it, and why.
-    Refused(String),
+    /// Not allocated yet.
+    Unallocated(Arc<ClaimRequests>),
+    /// The requests are invalid or unsupported, for this reason.
+    Invalid(String),
 }
 
-/// What a claim asks for.
+/// A claim's device requests.
 pub(super) struct ClaimRequests {
-    /// As it is written. Claims that ask for the same are equal here.
+    /// The serialized spec, which is equal for claims with the same requests.
     pub(super) spec: Arc<[u8]>,
-    pub(super) requests: Vec<Vec<Choice>>,
-    facts: Arc<DeviceClaimFacts>,
+    pub(super) requests: Vec<Vec<RequestOption>>,
+    info: Arc<DeviceClaimInfo>,
 }
 
-/// A request, or one of its alternatives.
+/// A request, or one of its `firstAvailable` alternatives.
 #[derive(Debug)]
-pub(super) struct Choice {
-    /// The request.
+pub(super) struct RequestOption {
+    /// The name of the top-level request.
     pub(super) request: String,
-    /// What results call it: the request, and behind a slash the alternative.
+    /// The name in allocation results: `<request>` or `<request>/<alternative>`.
     pub(super) name: String,
     pub(super) class: Arc<str>,
     pub(super) selectors: Vec<DeviceSelector>,
-    /// How many devices; `None`: all.
+    /// The number of devices; `None` for all matching devices.
     pub(super) count: Option<usize>,
-    /// Whether it may have devices that others have.
+    /// Whether it has admin access, which allows devices that are allocated to others.
     pub(super) is_admin: bool,
 }
 
-impl Choice {
-    /// Whether it is one of these requests; all are if none is named.
+impl RequestOption {
+    /// Whether it is one of these requests. An empty list means all requests.
     pub(super) fn is_among(&self, requests: Option<&[String]>) -> bool {
         let requests = requests.unwrap_or_default();
         requests.is_empty() || requests.contains(&self.request) || requests.contains(&self.name)
@@ -73,60 +72,60 @@ impl Choice {
 
 impl Claim {
     pub(super) fn read(key: &ClaimKey, object: &Object) -> Result<Self, ObjectError> {
-        let (meta, facts) = (object.meta(), object.device_claim().ok_or(ObjectError::NoFacts)?);
-        let state = match &facts.allocation {
-            Some(allocation) => allocated(facts, allocation),
-            None => match ClaimRequests::read(facts, object.member("spec").unwrap_or_default()) {
-                Ok(wants) => State::Open(Arc::new(wants)),
-                Err(why) => State::Refused(format!("claim {}/{}{why}", key.0, key.1)),
+        let (meta, info) = (object.meta(), object.device_claim().ok_or(ObjectError::NoFacts)?);
+        let state = match &info.allocation {
+            Some(allocation) => allocated(info, allocation),
+            None => match ClaimRequests::read(info, object.member("spec").unwrap_or_default()) {
+                Ok(claim_requests) => ClaimState::Unallocated(Arc::new(claim_requests)),
+                Err(error) => ClaimState::Invalid(format!("claim {}/{}{error}", key.0, key.1)),
             },
         };
         Ok(Self {
             uid: meta.uid.as_str().into(),
             owner: meta.controller().filter(|owner| owner.is(&POD)).map(|owner| owner.uid.as_str().into()),
             is_deleting: meta.deletion_timestamp.is_some(),
-            consumers: facts.reserved_for.iter().map(|one| one.uid.as_str().into()).collect(),
+            consumers: info.reserved_for.iter().map(|item| item.uid.as_str().into()).collect(),
             state,
         })
     }
 
-    /// The devices that are its own.
+    /// Returns the devices that the claim holds exclusively.
     pub(super) fn devices(&self) -> &[DeviceId] {
-        if let State::Allocated { devices, .. } = &self.state { devices } else { &[] }
+        if let ClaimState::Allocated { devices, .. } = &self.state { devices } else { &[] }
     }
 }
 
-fn allocated(facts: &DeviceClaimFacts, allocation: &resource::AllocationResult) -> State {
-    let own = facts.results().filter(|result| result.admin_access != Some(true));
+fn allocated(info: &DeviceClaimInfo, allocation: &resource::AllocationResult) -> ClaimState {
+    let exclusive = info.results().filter(|result| result.admin_access != Some(true));
     let nodes = allocation.node_selector.as_ref();
-    State::Allocated {
-        devices: own.map(|result| DeviceId::new(&result.driver, &result.pool, &result.device)).collect(),
-        reach: nodes.map(|nodes| nodes.node_selector_terms.iter().map(selector_term).collect()),
+    ClaimState::Allocated {
+        devices: exclusive.map(|result| DeviceId::new(&result.driver, &result.pool, &result.device)).collect(),
+        accessible_from: nodes.map(|nodes| nodes.node_selector_terms.iter().map(selector_term).collect()),
     }
 }
 
 impl ClaimRequests {
-    /// An error goes on where the claim has been named.
-    fn read(facts: &Arc<DeviceClaimFacts>, spec: &[u8]) -> Result<Self, String> {
+    /// The error is a message suffix, to be appended to the claim's name.
+    fn read(info: &Arc<DeviceClaimInfo>, spec: &[u8]) -> Result<Self, String> {
         Ok(Self {
             spec: spec.into(),
-            requests: facts.devices.requests.iter().flatten().map(choices).collect::<Result<_, _>>()?,
-            facts: facts.clone(),
+            requests: info.devices.requests.iter().flatten().map(choices).collect::<Result<_, _>>()?,
+            info: info.clone(),
         })
     }
 
-    /// What the devices of several requests must have in common, or must not.
+    /// Returns the attribute constraints across the devices of several requests.
     pub(super) fn constraints(&self) -> &[resource::DeviceConstraint] {
-        self.facts.devices.constraints.as_deref().unwrap_or_default()
+        self.info.devices.constraints.as_deref().unwrap_or_default()
     }
 
-    /// What the drivers are told.
+    /// Returns the configuration for the drivers.
     pub(super) fn config(&self) -> &[resource::DeviceClaimConfiguration] {
-        self.facts.devices.config.as_deref().unwrap_or_default()
+        self.info.devices.config.as_deref().unwrap_or_default()
     }
 }
 
-/// What requests and their alternatives have in common.
+/// The fields that exact requests and subrequests have in common.
 struct RequestFields<'a> {
     class: &'a str,
     mode: Option<&'a str>,
@@ -136,52 +135,56 @@ struct RequestFields<'a> {
     is_admin: bool,
 }
 
-fn choices(request: &resource::DeviceRequest) -> Result<Vec<Choice>, String> {
-    let exactly = request.exactly.as_ref().map(|one| {
-        let asked = RequestFields {
-            class: &one.device_class_name,
-            mode: one.allocation_mode.as_deref(),
-            count: one.count,
-            selectors: one.selectors.as_deref(),
-            has_capacity: one.capacity.is_some(),
-            is_admin: one.admin_access == Some(true),
+fn choices(request: &resource::DeviceRequest) -> Result<Vec<RequestOption>, String> {
+    let exactly = request.exactly.as_ref().map(|item| {
+        let fields = RequestFields {
+            class: &item.device_class_name,
+            mode: item.allocation_mode.as_deref(),
+            count: item.count,
+            selectors: item.selectors.as_deref(),
+            has_capacity: item.capacity.is_some(),
+            is_admin: item.admin_access == Some(true),
         };
-        choice(request, request.name.clone(), &asked)
+        choice(request, request.name.clone(), &fields)
     });
-    let first = request.first_available.iter().flatten().map(|one| {
-        let asked = RequestFields {
-            class: &one.device_class_name,
-            mode: one.allocation_mode.as_deref(),
-            count: one.count,
-            selectors: one.selectors.as_deref(),
-            has_capacity: one.capacity.is_some(),
+    let first = request.first_available.iter().flatten().map(|item| {
+        let fields = RequestFields {
+            class: &item.device_class_name,
+            mode: item.allocation_mode.as_deref(),
+            count: item.count,
+            selectors: item.selectors.as_deref(),
+            has_capacity: item.capacity.is_some(),
             is_admin: false,
         };
-        choice(request, format!("{}/{}", request.name, one.name), &asked)
+        choice(request, format!("{}/{}", request.name, item.name), &fields)
     });
     exactly.into_iter().chain(first).collect()
 }
 
-fn choice(request: &resource::DeviceRequest, name: String, asked: &RequestFields<'_>) -> Result<Choice, String> {
-    if asked.has_capacity {
+fn choice(
+    request: &resource::DeviceRequest,
+    name: String,
+    fields: &RequestFields<'_>,
+) -> Result<RequestOption, String> {
+    if fields.has_capacity {
         return Err(format!(", request {name}: asks for capacity, which is not supported"));
     }
-    let count = match asked.mode.unwrap_or(EXACT_COUNT) {
-        EXACT_COUNT => Some(usize::try_from(asked.count.unwrap_or(1)).unwrap_or(usize::MAX)),
+    let count = match fields.mode.unwrap_or(EXACT_COUNT) {
+        EXACT_COUNT => Some(usize::try_from(fields.count.unwrap_or(1)).unwrap_or(usize::MAX)),
         ALL => None,
         mode => return Err(format!(", request {name}: unsupported count mode {mode}")),
     };
-    Ok(Choice {
+    Ok(RequestOption {
         request: request.name.clone(),
-        class: asked.class.into(),
-        selectors: compile(asked.selectors).map_err(|why| format!(": {why}"))?,
+        class: fields.class.into(),
+        selectors: compile(fields.selectors).map_err(|error| format!(": {error}"))?,
         count,
-        is_admin: asked.is_admin,
+        is_admin: fields.is_admin,
         name,
     })
 }
 
-/// The selectors of a request or a class, ready to run.
+/// Compiles the CEL selectors of a request or a DeviceClass.
 pub(super) fn compile(selectors: Option<&[resource::DeviceSelector]>) -> Result<Vec<DeviceSelector>, String> {
     let compiled = selectors.unwrap_or_default().iter().enumerate().map(|(index, selector)| {
         let text = selector.cel.as_ref().map_or("", |cel| cel.expression.as_str());

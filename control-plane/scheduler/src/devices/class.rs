@@ -1,47 +1,47 @@
-//! Classes of devices: what all devices of a claim's request must be, and what their driver is told.
+//! DeviceClasses: the selectors that all devices of a request must match, and the configuration for their driver.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::resource::v1 as resource;
-use xebec_api::cel::devices::DeviceSelector;
-use xebec_api::{Object, ObjectError};
+use xebec_model::cel::devices::DeviceSelector;
+use xebec_model::{Object, ObjectError};
 
 use super::claim::{ClaimRequests, compile};
 
-pub(super) struct Class {
+pub(super) struct CompiledClass {
     pub(super) selectors: Vec<DeviceSelector>,
     pub(super) config: Vec<resource::DeviceClassConfiguration>,
 }
 
-/// All classes by name; of one that cannot be used, why.
+/// The DeviceClasses by name, or the error for an invalid one.
 #[derive(Default)]
-pub(super) struct Classes(BTreeMap<Arc<str>, Result<Class, String>>);
+pub(super) struct DeviceClasses(BTreeMap<Arc<str>, Result<CompiledClass, String>>);
 
-impl Classes {
-    /// Takes in a class; `None`: it is gone.
+impl DeviceClasses {
+    /// Adds, updates or, for `None`, removes a class.
     pub(super) fn apply(&mut self, name: &str, current: Option<&Object>) -> Result<(), ObjectError> {
         self.0.remove(name);
         if let Some(object) = current {
             let spec = object.decode::<resource::DeviceClass>()?.spec;
-            let selectors = compile(spec.selectors.as_deref()).map_err(|why| format!("class {name}: {why}"));
-            let class = selectors.map(|selectors| Class { selectors, config: spec.config.unwrap_or_default() });
+            let selectors = compile(spec.selectors.as_deref()).map_err(|error| format!("class {name}: {error}"));
+            let class = selectors.map(|selectors| CompiledClass { selectors, config: spec.config.unwrap_or_default() });
             self.0.insert(name.into(), class);
         }
         Ok(())
     }
 
-    /// The class, if it can be used.
-    pub(super) fn get(&self, name: &str) -> Option<&Class> {
+    /// Returns the class if it exists and is valid.
+    pub(super) fn get(&self, name: &str) -> Option<&CompiledClass> {
         self.0.get(name)?.as_ref().ok()
     }
 
-    /// Whether all classes that a claim names can be used; else why not.
-    pub(super) fn check(&self, wants: &ClaimRequests) -> Result<(), String> {
-        for choice in wants.requests.iter().flatten() {
+    /// Checks that all classes that a claim refers to exist and are valid.
+    pub(super) fn check(&self, claim_requests: &ClaimRequests) -> Result<(), String> {
+        for choice in claim_requests.requests.iter().flatten() {
             match self.0.get(&choice.class) {
                 Some(Ok(_)) => {}
-                Some(Err(why)) => return Err(why.clone()),
+                Some(Err(error)) => return Err(error.clone()),
                 None => return Err(format!("request {}: device class {} does not exist", choice.name, choice.class)),
             }
         }

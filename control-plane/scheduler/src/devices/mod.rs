@@ -1,42 +1,43 @@
-//! Claims of devices, kept true change by change: on which nodes a pod's claims can get devices, and which they get there.
+//! Dynamic resource allocation: tracks ResourceClaims incrementally, finds the nodes on which a pod's claims can be
+//! allocated, and chooses the devices there.
 //!
 //! ```text
-//!  slices ─▶ Inventory ─seen from a node─▶ Matcher (selectors) ─▶ plan ─▶ search ─▶ outcome ─▶ Grant
-//!  claims ─▶ Claim, Taken ───────────────────────────▲──────────────────────┘
+//!  slices ─▶ Inventory ─visible from a node─▶ Matcher (selectors) ─▶ plan ─▶ search ─▶ allocation result ─▶ Grant
+//!  claims ─▶ Claim, AllocatedDevices ───────────────────▲──────────────────────┘
 //! ```
 //!
-//! A claim without devices gets them as its first pod is bound, all claims of the pod together ([`Devices::allocate`]). What was chosen is
-//! taken from then on, though the claim does not show it yet.
+//! An unallocated claim is allocated when its first pod is bound, together with the pod's other claims
+//! ([`Devices::allocate`]). The chosen devices count as allocated from then on, before the claim's status shows them.
 
 mod allocated;
+mod allocation_result;
 mod claim;
 mod class;
-mod fits;
+mod fit_cache;
 mod inventory;
-mod outcome;
 mod plan;
 mod search;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use allocated::AllocatedDevices;
+use claim::{Claim, ClaimRequests, ClaimState};
+use class::DeviceClasses;
+use fit_cache::FitCache;
+use inventory::Inventory;
 use k8s_openapi::api::resource::v1::AllocationResult;
-use xebec_api::fit::{DeviceNeed, DeviceSearch};
-use xebec_api::{Object, ObjectError};
+use plan::{Matcher, SearchError, UnallocatedClaimRef};
+use search::Pick;
+use xebec_model::fit::{DeviceRequirement, DeviceSearch};
+use xebec_model::{Object, ObjectError};
 
-use crate::decision::Effect;
+use crate::decision::ChangeEffect;
 use crate::node::NodeState;
 use crate::snapshot::Snapshot;
 use crate::volumes::ClaimKey;
-use allocated::AllocatedDevices;
-use claim::{Claim, ClaimRequests, State};
-use class::Classes;
-use fits::Fits;
-use inventory::Inventory;
-use plan::{Matcher, OpenClaimRef, Stop};
-use search::Pick;
 
-/// A device of a driver's pool.
+/// Identifies a device by driver, pool and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DeviceId {
     driver: Arc<str>,
@@ -50,133 +51,147 @@ impl DeviceId {
     }
 }
 
-/// A claim of devices that a pod has.
+/// A pod's reference to a ResourceClaim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodDeviceClaim {
-    /// The claim.
     pub claim: ClaimKey,
-    /// Whether it was made for this pod alone.
+    /// Whether the claim was created from a template for this pod.
     pub is_own: bool,
 }
 
-/// A pod that claims devices.
+/// A pod with ResourceClaims.
 #[derive(Clone, Copy, Debug)]
 pub struct DeviceClaimant<'a> {
-    /// The pod's uid.
     pub uid: &'a str,
-    /// Its claims, each once.
+    /// The pod's claims, without duplicates.
     pub claims: &'a [PodDeviceClaim],
 }
 
-/// What is to be written to a claim before its pod is bound: that the pod uses it, and the devices that it gets for that.
+/// The update to write to a claim before its pod is bound: the reservation for the pod, and any newly allocated
+/// devices.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Grant {
-    /// The claim.
     pub claim: ClaimKey,
-    /// Its uid.
+    /// The claim's UID.
     pub uid: Arc<str>,
-    /// Its devices; `None`: it has them already.
+    /// The new allocation; `None` if the claim is already allocated.
     pub allocation: Option<AllocationResult>,
 }
 
-/// Everything that is known of devices.
+/// The scheduler's state for dynamic resource allocation.
 #[derive(Default)]
 pub struct Devices {
     claims: BTreeMap<ClaimKey, Claim>,
-    classes: Classes,
+    classes: DeviceClasses,
     inventory: Inventory,
-    taken: AllocatedDevices,
-    fits: Fits,
+    allocated: AllocatedDevices,
+    fits: FitCache,
 }
 
-/// A claim that is to get devices.
-type OpenClaim = (ClaimKey, Arc<str>, Arc<ClaimRequests>);
-/// What a claim gets, and which devices nobody else may have then.
+/// An unallocated claim: its key, UID and requests.
+type UnallocatedClaim = (ClaimKey, Arc<str>, Arc<ClaimRequests>);
+/// A claim's allocation result, and the devices that it holds exclusively.
 type Allocation = (AllocationResult, Vec<DeviceId>);
 
 impl Devices {
-    /// Takes in a claim; `None`: it is gone. One that cannot be read stays as it was, with its devices.
-    pub fn apply_claim(&mut self, key: &ClaimKey, current: Option<&Object>) -> Result<Effect, ObjectError> {
+    /// Adds, updates or, for `None`, removes a claim. A claim that cannot be decoded retains its previous state and
+    /// devices.
+    pub fn apply_claim(&mut self, key: &ClaimKey, current: Option<&Object>) -> Result<ChangeEffect, ObjectError> {
         let claim = current.map(|object| Claim::read(key, object)).transpose()?;
-        let has = claim.as_ref().map_or(&[][..], Claim::devices).to_vec();
-        let is_open = claim.as_ref().is_some_and(|claim| matches!(claim.state, State::Open(_)));
-        self.taken.add(&has);
-        let chosen = if is_open { Vec::new() } else { self.taken.settle(key) };
+        let current_devices = claim.as_ref().map_or(&[][..], Claim::devices).to_vec();
+        let is_unallocated = claim.as_ref().is_some_and(|claim| matches!(claim.state, ClaimState::Unallocated(_)));
+        self.allocated.add(&current_devices);
+        let chosen = if is_unallocated { Vec::new() } else { self.allocated.take_pending(key) };
         let before = match claim {
             Some(claim) => self.claims.insert(key.clone(), claim),
             None => self.claims.remove(key),
         };
-        let had = before.as_ref().map_or(&[][..], Claim::devices);
-        self.taken.remove(had);
-        let is_freed = had.iter().chain(&chosen).any(|device| !self.taken.contains(device));
-        if had != has || !chosen.is_empty() {
-            self.note(had.iter().chain(&has).chain(&chosen));
+        let previous_devices = before.as_ref().map_or(&[][..], Claim::devices);
+        self.allocated.remove(previous_devices);
+        let is_freed = previous_devices.iter().chain(&chosen).any(|device| !self.allocated.contains(device));
+        if previous_devices != current_devices || !chosen.is_empty() {
+            self.invalidate_nodes_of(previous_devices.iter().chain(&current_devices).chain(&chosen));
         }
-        Ok(if is_freed { Effect::DeviceFree } else { Effect::None })
+        Ok(if is_freed { ChangeEffect::DeviceFree } else { ChangeEffect::None })
     }
 
-    /// Takes in a class; `None`: it is gone.
-    pub fn apply_class(&mut self, name: &str, current: Option<&Object>) -> Result<Effect, ObjectError> {
-        self.forget_fits();
-        self.classes.apply(name, current).map(|()| Effect::DeviceFree)
+    /// Adds, updates or, for `None`, removes a DeviceClass.
+    pub fn apply_class(&mut self, name: &str, current: Option<&Object>) -> Result<ChangeEffect, ObjectError> {
+        self.invalidate_all();
+        self.classes.apply(name, current).map(|()| ChangeEffect::DeviceFree)
     }
 
-    /// Takes in a slice; `None`: it is gone.
-    pub fn apply_slice(&mut self, name: &str, current: Option<&Object>) -> Result<Effect, ObjectError> {
+    /// Adds, updates or, for `None`, removes a ResourceSlice.
+    pub fn apply_slice(&mut self, name: &str, current: Option<&Object>) -> Result<ChangeEffect, ObjectError> {
         let changed = self.inventory.apply(name, current)?;
-        self.fits.change(changed.as_ref());
-        Ok(Effect::DeviceFree)
+        self.fits.invalidate(changed.as_ref());
+        Ok(ChangeEffect::DeviceFree)
     }
 
-    fn forget_fits(&mut self) {
-        self.fits.change(None::<&[Arc<str>]>);
+    fn invalidate_all(&mut self) {
+        self.fits.invalidate(None::<&[Arc<str>]>);
     }
 
-    /// These devices are taken, or free again.
-    fn note<'d>(&mut self, devices: impl Iterator<Item = &'d DeviceId>) {
+    /// Invalidates the cached results for nodes that can access these newly allocated or released devices.
+    fn invalidate_nodes_of<'d>(&mut self, devices: impl Iterator<Item = &'d DeviceId>) {
         for device in devices {
-            self.fits.change(self.inventory.nodes_of(&(device.driver.clone(), device.pool.clone())));
+            self.fits.invalidate(self.inventory.nodes_of(&(device.driver.clone(), device.pool.clone())));
         }
     }
 
-    /// What a pod's claims ask of its node; or why no node will do yet, in kube-scheduler's words. What was chosen for them before is to be
-    /// given up first.
-    pub fn search(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceNeed>, String> {
-        let open = self.open(pod)?;
-        let states = pod.claims.iter().filter_map(|one| self.claims.get(&one.claim).map(|claim| &claim.state));
-        let reach = |state: &State| if let State::Allocated { reach, .. } = state { reach.clone() } else { None };
-        let mut needs: Vec<DeviceNeed> = states.filter_map(reach).map(DeviceNeed::Reach).collect();
-        if !open.is_empty() {
-            needs.push(DeviceNeed::Searched(self.free(&open, snapshot)?));
+    /// Returns the node requirements of a pod's claims, or the reason why no node can fit yet, in kube-scheduler's
+    /// wording. Any pending allocation for these claims must be released first.
+    pub fn search(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceRequirement>, String> {
+        let unallocated = self.unallocated_claims(pod)?;
+        let states =
+            pod.claims.iter().filter_map(|pod_claim| self.claims.get(&pod_claim.claim).map(|claim| &claim.state));
+        let accessible_nodes = |state: &ClaimState| {
+            if let ClaimState::Allocated { accessible_from: accessible_nodes, .. } = state {
+                accessible_nodes.clone()
+            } else {
+                None
+            }
+        };
+        let mut requirements: Vec<DeviceRequirement> =
+            states.filter_map(accessible_nodes).map(DeviceRequirement::Reach).collect();
+        if !unallocated.is_empty() {
+            requirements.push(DeviceRequirement::Searched(self.feasible_nodes(&unallocated, snapshot)?));
         }
-        Ok(needs)
+        Ok(requirements)
     }
 
-    /// The same with lists of the nodes.
-    pub fn needs(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceNeed>, String> {
-        let listed = |need| if let DeviceNeed::Searched(search) = &need { search.listed() } else { need };
+    /// Like [`Self::search`], but with explicit node lists.
+    pub fn needs(&mut self, pod: DeviceClaimant<'_>, snapshot: &Snapshot) -> Result<Vec<DeviceRequirement>, String> {
+        let listed = |requirement| {
+            if let DeviceRequirement::Searched(search) = &requirement { search.to_lists() } else { requirement }
+        };
         Ok(self.search(pod, snapshot)?.into_iter().map(listed).collect())
     }
 
-    /// Where there are devices for all of these.
-    fn free(&mut self, open: &[OpenClaim], snapshot: &Snapshot) -> Result<DeviceSearch, String> {
-        let (inventory, taken) = (&self.inventory, &self.taken);
-        let (asking, mut matcher) = (asking(open), Matcher::new(&self.classes));
-        let wish = open.iter().map(|(.., wants)| wants.spec.clone()).collect();
-        self.fits.nodes(wish, snapshot, |node| {
-            let plan = matcher.plan(&asking, &inventory.seen_from(node))?;
-            Ok(search::find(&plan, taken).ok().map(|found| found.is_some()))
+    /// Finds the nodes on which all these claims can be allocated.
+    fn feasible_nodes(
+        &mut self,
+        unallocated: &[UnallocatedClaim],
+        snapshot: &Snapshot,
+    ) -> Result<DeviceSearch, String> {
+        let (inventory, allocated) = (&self.inventory, &self.allocated);
+        let (claims, mut matcher) = (claim_refs(unallocated), Matcher::new(&self.classes));
+        let specs = unallocated.iter().map(|(.., claim_requests)| claim_requests.spec.clone()).collect();
+        self.fits.nodes(specs, &snapshot.cluster, |node| {
+            let plan = matcher.plan(&claims, &inventory.accessible_devices(node))?;
+            Ok(search::find(&plan, allocated).ok().map(|found| found.is_some()))
         })
     }
 
-    /// What it means for pods that found no devices that nodes were left out since this was last asked, because the search took too long.
-    pub fn take_left(&mut self) -> Effect {
-        if self.fits.take_left() { Effect::DeviceFree } else { Effect::None }
+    /// A search that takes too long skips nodes. If that has happened since the last call, returns the effect that
+    /// retries unschedulable pods.
+    pub fn take_skipped(&mut self) -> ChangeEffect {
+        if self.fits.take_skipped() { ChangeEffect::DeviceFree } else { ChangeEffect::None }
     }
 
-    /// The pod's claims that have no devices yet.
-    fn open(&self, pod: DeviceClaimant<'_>) -> Result<Vec<OpenClaim>, String> {
-        let mut open = Vec::new();
+    /// Returns the pod's unallocated claims.
+    fn unallocated_claims(&self, pod: DeviceClaimant<'_>) -> Result<Vec<UnallocatedClaim>, String> {
+        let mut unallocated = Vec::new();
         for PodDeviceClaim { claim: key, is_own } in pod.claims {
             let (namespace, name) = key;
             let claim = self.claims.get(key).ok_or_else(|| format!("resourceclaim \"{name}\" not found"))?;
@@ -187,81 +202,86 @@ impl Devices {
                 return Err(format!("ResourceClaim {namespace}/{name} was not created for the pod (pod is not owner)"));
             }
             match &claim.state {
-                State::Allocated { .. } => {}
-                State::Refused(why) => return Err(why.clone()),
-                State::Open(_) if self.taken.is_chosen_for(key) => {
+                ClaimState::Allocated { .. } => {}
+                ClaimState::Invalid(message) => return Err(message.clone()),
+                ClaimState::Unallocated(_) if self.allocated.has_pending_allocation(key) => {
                     return Err(format!("resource claim {namespace}/{name} is in the process of being allocated"));
                 }
-                State::Open(wants) => {
-                    self.classes.check(wants)?;
-                    open.push((key.clone(), claim.uid.clone(), wants.clone()));
+                ClaimState::Unallocated(claim_requests) => {
+                    self.classes.check(claim_requests)?;
+                    unallocated.push((key.clone(), claim.uid.clone(), claim_requests.clone()));
                 }
             }
         }
-        Ok(open)
+        Ok(unallocated)
     }
 
-    /// The pod is to go to this node: chooses devices for its claims there, and says what is to be written. `None`: another was faster,
-    /// and there are none any more.
+    /// Chooses devices for the pod's claims on its node, and returns the claim updates to write. Returns `None` if
+    /// another pod has taken the devices in the meantime.
     pub fn allocate(&mut self, pod: DeviceClaimant<'_>, node: &NodeState) -> Option<Vec<Grant>> {
-        let open = self.open(pod).ok()?;
-        let Ok(Some(chosen)) = self.choose(&open, node) else {
-            // Whoever asks next does not go by what was known of the node.
-            self.fits.change(Some([&node.name]));
+        let unallocated = self.unallocated_claims(pod).ok()?;
+        let Ok(Some(chosen)) = self.choose(&unallocated, node) else {
+            // The cached result for this node is stale.
+            self.fits.invalidate(Some([&node.name]));
             return None;
         };
         let mut grants: Vec<Grant> =
-            pod.claims.iter().filter_map(|one| self.reservation(&one.claim, pod.uid)).collect();
-        for ((claim, uid, _), (allocation, devices)) in open.into_iter().zip(chosen) {
-            self.note(devices.iter());
-            self.taken.choose(&claim, pod.uid, devices);
+            pod.claims.iter().filter_map(|pod_claim| self.reservation(&pod_claim.claim, pod.uid)).collect();
+        for ((claim, uid, _), (allocation, devices)) in unallocated.into_iter().zip(chosen) {
+            self.invalidate_nodes_of(devices.iter());
+            self.allocated.choose(&claim, pod.uid, devices);
             grants.push(Grant { claim, uid, allocation: Some(allocation) });
         }
         Some(grants)
     }
 
-    /// For a claim that has devices, and does not know yet that the pod uses it.
+    /// Returns the reservation for an allocated claim that does not list the pod as a consumer yet.
     fn reservation(&self, key: &ClaimKey, pod: &str) -> Option<Grant> {
-        let claim = self.claims.get(key).filter(|claim| matches!(claim.state, State::Allocated { .. }))?;
-        let is_known = claim.consumers.contains(pod);
-        (!is_known).then(|| Grant { claim: key.clone(), uid: claim.uid.clone(), allocation: None })
+        let claim = self.claims.get(key).filter(|claim| matches!(claim.state, ClaimState::Allocated { .. }))?;
+        let is_reserved = claim.consumers.contains(pod);
+        (!is_reserved).then(|| Grant { claim: key.clone(), uid: claim.uid.clone(), allocation: None })
     }
 
-    /// What each claim gets; `None`: there are not enough devices.
-    fn choose(&self, open: &[OpenClaim], node: &NodeState) -> Result<Option<Vec<Allocation>>, Stop> {
-        let plan = Matcher::new(&self.classes).plan(&asking(open), &self.inventory.seen_from(node))?;
-        let Some(picks) = search::find(&plan, &self.taken)? else { return Ok(None) };
-        let of_claim = |(index, (_, _, wants)): (usize, &OpenClaim)| {
+    /// Returns each claim's allocation, or `None` if there are not enough devices.
+    fn choose(
+        &self,
+        unallocated: &[UnallocatedClaim],
+        node: &NodeState,
+    ) -> Result<Option<Vec<Allocation>>, SearchError> {
+        let plan =
+            Matcher::new(&self.classes).plan(&claim_refs(unallocated), &self.inventory.accessible_devices(node))?;
+        let Some(picks) = search::find(&plan, &self.allocated)? else { return Ok(None) };
+        let of_claim = |(index, (_, _, claim_requests)): (usize, &UnallocatedClaim)| {
             let picks: Vec<Pick<'_>> = picks.iter().filter(|pick| pick.claim == index).copied().collect();
-            let own = picks.iter().filter(|pick| !pick.choice.is_admin);
-            let own: Vec<DeviceId> = own.map(|pick| pick.device.id.clone()).collect();
-            (outcome::allocation(wants, &picks, &self.classes, node), own)
+            let exclusive = picks.iter().filter(|pick| !pick.choice.is_admin);
+            let exclusive: Vec<DeviceId> = exclusive.map(|pick| pick.device.id.clone()).collect();
+            (allocation_result::allocation(claim_requests, &picks, &self.classes, node), exclusive)
         };
-        Ok(Some(open.iter().enumerate().map(of_claim).collect()))
+        Ok(Some(unallocated.iter().enumerate().map(of_claim).collect()))
     }
 
-    /// Whether devices were chosen for the claim on behalf of this pod, and are not written yet.
+    /// Whether the claim has a pending allocation for this pod that is not written yet.
     pub fn is_chosen_by(&self, pod: &str, claim: &ClaimKey) -> bool {
-        self.taken.is_chosen_by(pod, claim)
+        self.allocated.has_pending_allocation_for_pod(pod, claim)
     }
 
-    /// What was chosen for these claims on behalf of the pod will not be written.
-    pub fn give_up<'c>(&mut self, pod: &str, claims: impl Iterator<Item = &'c ClaimKey>) -> Effect {
-        let freed: Vec<DeviceId> = claims.flat_map(|claim| self.taken.give_up(claim, pod)).collect();
-        self.note(freed.iter());
-        if freed.is_empty() { Effect::None } else { Effect::DeviceFree }
+    /// Releases the pod's pending allocations for these claims, which will not be written.
+    pub fn release_pending<'c>(&mut self, pod: &str, claims: impl Iterator<Item = &'c ClaimKey>) -> ChangeEffect {
+        let freed: Vec<DeviceId> = claims.flat_map(|claim| self.allocated.release_pending(claim, pod)).collect();
+        self.invalidate_nodes_of(freed.iter());
+        if freed.is_empty() { ChangeEffect::None } else { ChangeEffect::DeviceFree }
     }
 
-    /// Those of the pod's claims that have devices, though no other pod uses them.
+    /// Returns the pod's allocated claims that no other pod uses.
     pub fn unshared(&self, pod: DeviceClaimant<'_>) -> Vec<ClaimKey> {
         let is_unshared = |key: &ClaimKey| {
-            let claim = self.claims.get(key).filter(|claim| matches!(claim.state, State::Allocated { .. }));
+            let claim = self.claims.get(key).filter(|claim| matches!(claim.state, ClaimState::Allocated { .. }));
             claim.is_some_and(|claim| claim.consumers.iter().all(|consumer| **consumer == *pod.uid))
         };
-        pod.claims.iter().map(|one| &one.claim).filter(|key| is_unshared(key)).cloned().collect()
+        pod.claims.iter().map(|pod_claim| &pod_claim.claim).filter(|key| is_unshared(key)).cloned().collect()
     }
 }
 
-fn asking(open: &[OpenClaim]) -> Vec<OpenClaimRef<'_>> {
-    open.iter().map(|(key, _, wants)| OpenClaimRef { key, wants }).collect()
+fn claim_refs(unallocated: &[UnallocatedClaim]) -> Vec<UnallocatedClaimRef<'_>> {
+    unallocated.iter().map(|(key, _, claim_requests)| UnallocatedClaimRef { key, claim_requests }).collect()
 }

@@ -1,142 +1,148 @@
-//! Which devices would do for each request, before it is known which of them it gets.
+//! Finds the candidate devices for each request, before the search chooses among them.
 
 use std::collections::BTreeMap;
 
-use xebec_api::cel::devices::DeviceSelector;
-use xebec_api::cel::{Budget, EvaluationError};
+use xebec_model::cel::devices::DeviceSelector;
+use xebec_model::cel::{Budget, EvaluationError};
 
 use super::DeviceId;
-use super::claim::{Choice, ClaimRequests};
-use super::class::Classes;
+use super::claim::{ClaimRequests, RequestOption};
+use super::class::DeviceClasses;
 use super::inventory::{Device, NodeDevices};
 use crate::volumes::ClaimKey;
 
-/// What all selectors that one look at the nodes runs may cost together. A selector costs some ten units for a device.
-const SELECTORS: u64 = 5_000_000;
+/// The CEL cost budget for all selectors in one pass over the nodes. A selector costs about ten units per device.
+const SELECTOR_COST_BUDGET: u64 = 5_000_000;
 
-/// Why it cannot be said what would do.
+/// Why the candidates could not be determined.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(super) enum SearchError {
     /// It would take too long.
-    TooMuch,
-    /// The claim or a class asks for what makes no sense.
-    Refused(String),
+    TooExpensive,
+    /// The claim or a class has an invalid selector.
+    Invalid(String),
 }
 
-/// A claim that is to get devices.
+/// An unallocated claim.
 #[derive(Clone, Copy)]
-pub(super) struct OpenClaimRef<'a> {
+pub(super) struct UnallocatedClaimRef<'a> {
     pub(super) key: &'a ClaimKey,
-    pub(super) wants: &'a ClaimRequests,
+    pub(super) claim_requests: &'a ClaimRequests,
 }
 
-/// A choice with the devices that would do for it.
-pub(super) struct Offer<'a> {
-    pub(super) choice: &'a Choice,
+/// A request option and the devices that match it.
+pub(super) struct Candidates<'a> {
+    pub(super) choice: &'a RequestOption,
     pub(super) devices: Vec<&'a Device>,
-    /// How many of them it needs.
+    /// The number of devices that it needs.
     pub(super) count: usize,
 }
 
-/// For each request of a claim, what it may be given; the first is preferred.
-pub(super) struct ClaimOffers<'a> {
-    pub(super) wants: &'a ClaimRequests,
-    pub(super) requests: Vec<Vec<Offer<'a>>>,
+/// The candidates for each request of a claim, in order of preference.
+pub(super) struct ClaimCandidates<'a> {
+    pub(super) claim_requests: &'a ClaimRequests,
+    pub(super) requests: Vec<Vec<Candidates<'a>>>,
 }
 
-/// Claim, request and alternative.
+/// The indexes of claim, request and alternative.
 type RequestIndex = [usize; 3];
 
-/// Runs selectors, once for each device however many nodes can have it.
+/// Evaluates selectors, once per device regardless of how many nodes can access it.
 pub(super) struct Matcher<'a> {
-    classes: &'a Classes,
+    classes: &'a DeviceClasses,
     known: BTreeMap<(RequestIndex, &'a DeviceId), bool>,
     budget: Budget,
 }
 
 impl<'a> Matcher<'a> {
-    pub(super) fn new(classes: &'a Classes) -> Self {
-        Self { classes, known: BTreeMap::new(), budget: Budget::new(SELECTORS) }
+    pub(super) fn new(classes: &'a DeviceClasses) -> Self {
+        Self { classes, known: BTreeMap::new(), budget: Budget::new(SELECTOR_COST_BUDGET) }
     }
 
-    /// What the claims may be given from what a node can have.
+    /// Returns the candidates for each claim among a node's devices.
     pub(super) fn plan(
         &mut self,
-        claims: &[OpenClaimRef<'a>],
+        claims: &[UnallocatedClaimRef<'a>],
         view: &NodeDevices<'a>,
-    ) -> Result<Vec<ClaimOffers<'a>>, Stop> {
-        claims.iter().enumerate().map(|(claim, asking)| self.part(claim, asking, view)).collect()
+    ) -> Result<Vec<ClaimCandidates<'a>>, SearchError> {
+        claims.iter().enumerate().map(|(claim, claim_ref)| self.plan_claim(claim, claim_ref, view)).collect()
     }
 
-    fn part(
+    fn plan_claim(
         &mut self,
         claim: usize,
-        asking: &OpenClaimRef<'a>,
+        claim_ref: &UnallocatedClaimRef<'a>,
         view: &NodeDevices<'a>,
-    ) -> Result<ClaimOffers<'a>, Stop> {
-        let wants = asking.wants;
-        let mut requests = Vec::with_capacity(wants.requests.len());
-        for (request, choices) in wants.requests.iter().enumerate() {
+    ) -> Result<ClaimCandidates<'a>, SearchError> {
+        let claim_requests = claim_ref.claim_requests;
+        let mut requests = Vec::with_capacity(claim_requests.requests.len());
+        for (request, choices) in claim_requests.requests.iter().enumerate() {
             let choices = choices.iter().enumerate();
-            let offers = choices.map(|(index, choice)| self.offer([claim, request, index], asking, choice, view));
-            let offers: Vec<Option<Offer<'a>>> = offers.collect::<Result<_, _>>()?;
-            requests.push(offers.into_iter().flatten().collect());
+            let candidates =
+                choices.map(|(index, choice)| self.candidates_for([claim, request, index], claim_ref, choice, view));
+            let candidates: Vec<Option<Candidates<'a>>> = candidates.collect::<Result<_, _>>()?;
+            requests.push(candidates.into_iter().flatten().collect());
         }
-        Ok(ClaimOffers { wants, requests })
+        Ok(ClaimCandidates { claim_requests, requests })
     }
 
-    /// `None` if there are too few, or if all are wanted and nobody knows how many there are.
-    fn offer(
+    /// Returns `None` if too few devices match, or if all are requested while a pool is incomplete.
+    fn candidates_for(
         &mut self,
-        at: RequestIndex,
-        asking: &OpenClaimRef<'a>,
-        choice: &'a Choice,
+        request_index: RequestIndex,
+        claim_ref: &UnallocatedClaimRef<'a>,
+        choice: &'a RequestOption,
         view: &NodeDevices<'a>,
-    ) -> Result<Option<Offer<'a>>, Stop> {
+    ) -> Result<Option<Candidates<'a>>, SearchError> {
         let mut devices = Vec::new();
         for device in view.devices.iter().copied() {
-            if self.is_match(at, asking, choice, device)? {
+            if self.is_match(request_index, claim_ref, choice, device)? {
                 devices.push(device);
             }
         }
         let count = choice.count.unwrap_or(devices.len());
-        let is_known = choice.count.is_some() || view.is_whole;
+        let is_known = choice.count.is_some() || view.is_complete;
         let is_enough = (1..=devices.len()).contains(&count);
-        Ok((is_known && is_enough).then_some(Offer { choice, devices, count }))
+        Ok((is_known && is_enough).then_some(Candidates { choice, devices, count }))
     }
 
     fn is_match(
         &mut self,
-        at: RequestIndex,
-        asking: &OpenClaimRef<'a>,
-        choice: &'a Choice,
+        request_index: RequestIndex,
+        claim_ref: &UnallocatedClaimRef<'a>,
+        choice: &'a RequestOption,
         device: &'a Device,
-    ) -> Result<bool, Stop> {
-        if let Some(known) = self.known.get(&(at, &device.id)) {
+    ) -> Result<bool, SearchError> {
+        if let Some(known) = self.known.get(&(request_index, &device.id)) {
             return Ok(*known);
         }
         let of_class = self.classes.get(&choice.class).map_or(&[][..], |class| &class.selectors[..]);
-        let (namespace, name) = asking.key;
+        let (namespace, name) = claim_ref.key;
         let is_match = self.all_match(of_class, device, || format!("class {}", choice.class))?
             && self.all_match(&choice.selectors, device, || format!("claim {namespace}/{name}"))?;
-        self.known.insert((at, &device.id), is_match);
+        self.known.insert((request_index, &device.id), is_match);
         Ok(is_match)
     }
 
-    /// Whether all selectors of a class or of a request hold.
+    /// Whether the device matches all selectors of a class or request.
     fn all_match(
         &mut self,
         selectors: &[DeviceSelector],
         device: &Device,
-        of: impl Fn() -> String,
-    ) -> Result<bool, Stop> {
+        describe_source: impl Fn() -> String,
+    ) -> Result<bool, SearchError> {
         for (index, selector) in selectors.iter().enumerate() {
             match selector.matches(&device.value, &mut self.budget) {
                 Ok(true) => {}
                 Ok(false) => return Ok(false),
-                Err(EvaluationError::OutOfBudget) if self.budget.is_spent() => return Err(Stop::TooMuch),
+                Err(EvaluationError::OutOfBudget) if self.budget.is_exhausted() => {
+                    return Err(SearchError::TooExpensive);
+                }
                 Err(error) => {
-                    return Err(Stop::Refused(format!("{}: selector #{index}: CEL runtime error: {error}", of())));
+                    return Err(SearchError::Invalid(format!(
+                        "{}: selector #{index}: CEL runtime error: {error}",
+                        describe_source()
+                    )));
                 }
             }
         }

@@ -1,10 +1,10 @@
-//! Node affinity that people gave all pods of a scheduler's name. Under profiles without any this rule is not asked.
+//! The scheduler profile's `addedAffinity`, which applies to all its pods. Runs only for profiles that set it.
 
-use super::{Question, object};
+use super::{FilterInput, reject_if};
 use crate::decision::Reason;
 
-pub(super) fn check(question: &Question<'_>) -> Vec<Reason> {
-    let added = question.profile.added_affinity.as_ref();
-    let selected = added.is_none_or(|added| added.selects(&question.offer.labels, &question.node.name));
-    object(!selected, Reason::AddedAffinity)
+pub(super) fn check(input: &FilterInput<'_>) -> Vec<Reason> {
+    let added = input.profile.added_affinity.as_ref();
+    let selected = added.is_none_or(|added| added.selects(&input.offer.labels, &input.node.name));
+    reject_if(!selected, Reason::AddedAffinity)
 }

@@ -1,28 +1,28 @@
-//! A pod goes where the devices that it claims can be had: those that its claims have, or some for those that have none yet.
+//! The node must have access to the devices of the pod's allocated claims, and free devices for its unallocated ones.
 
-use xebec_api::fit::{DeviceNeed, Found};
+use xebec_model::fit::{DeviceAvailability, DeviceRequirement};
 
-use super::Question;
+use super::FilterInput;
 use crate::decision::Reason;
 
-pub(super) fn check(question: &Question<'_>) -> Vec<Reason> {
-    question.demand.devices.iter().find_map(|need| objection(need, question)).into_iter().collect()
+pub(super) fn check(input: &FilterInput<'_>) -> Vec<Reason> {
+    input.demand.devices.iter().find_map(|requirement| check_requirement(requirement, input)).into_iter().collect()
 }
 
-fn objection(need: &DeviceNeed, question: &Question<'_>) -> Option<Reason> {
-    let (name, labels) = (&question.node.name, &question.offer.labels);
-    match need {
-        DeviceNeed::Reach(terms) => {
-            let is_reached = terms.iter().any(|term| term.matches(labels, name));
-            (!is_reached).then_some(Reason::DevicesElsewhere)
+fn check_requirement(requirement: &DeviceRequirement, input: &FilterInput<'_>) -> Option<Reason> {
+    let (name, labels) = (&input.node.name, &input.offer.labels);
+    match requirement {
+        DeviceRequirement::Reach(terms) => {
+            let is_accessible = terms.iter().any(|term| term.matches(labels, name));
+            (!is_accessible).then_some(Reason::DevicesElsewhere)
         }
-        DeviceNeed::Searched(search) => match search.on(name) {
-            Some(Found::Free) => None,
-            Some(Found::Unknown) => Some(Reason::DevicesUnknown),
+        DeviceRequirement::Searched(search) => match search.result_for(name) {
+            Some(DeviceAvailability::Free) => None,
+            Some(DeviceAvailability::Unknown) => Some(Reason::DevicesUnknown),
             None => Some(Reason::NoDevices),
         },
-        DeviceNeed::Free { nodes, .. } if nodes.binary_search(name).is_ok() => None,
-        DeviceNeed::Free { unknown, .. } if unknown.binary_search(name).is_ok() => Some(Reason::DevicesUnknown),
-        DeviceNeed::Free { .. } => Some(Reason::NoDevices),
+        DeviceRequirement::Free { nodes, .. } if nodes.binary_search(name).is_ok() => None,
+        DeviceRequirement::Free { unknown, .. } if unknown.binary_search(name).is_ok() => Some(Reason::DevicesUnknown),
+        DeviceRequirement::Free { .. } => Some(Reason::NoDevices),
     }
 }

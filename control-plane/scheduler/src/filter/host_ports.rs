@@ -1,10 +1,10 @@
-//! A host port can be taken once on a node, by address and protocol.
+//! A host port can be used only once per node, address and protocol.
 
-use super::{Question, object};
+use super::{FilterInput, reject_if};
 use crate::decision::Reason;
 
-pub(super) fn check(question: &Question<'_>) -> Vec<Reason> {
-    let taken = &question.node.host_ports;
-    let conflict = question.demand.host_ports.iter().any(|wanted| taken.iter().any(|port| port.conflicts(wanted)));
-    object(conflict, Reason::HostPorts)
+pub(super) fn check(input: &FilterInput<'_>) -> Vec<Reason> {
+    let taken = &input.node.host_ports;
+    let conflict = input.demand.host_ports.iter().any(|requested| taken.iter().any(|port| port.conflicts(requested)));
+    reject_if(conflict, Reason::HostPorts)
 }

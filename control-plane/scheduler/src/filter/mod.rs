@@ -1,4 +1,5 @@
-//! May a pod run on a node? One rule a file. A new rule is a file here and a row in `RULES`.
+//! The filters that decide whether a pod may run on a node, one per file. A new filter needs a file here and an entry
+//! in `FILTERS`.
 
 mod added_affinity;
 mod devices;
@@ -6,104 +7,107 @@ mod host_ports;
 mod node_name;
 mod node_ready;
 mod node_selector;
-mod own_users;
 mod resources;
 mod taints;
 mod unschedulable;
+mod user_namespaces;
 mod volumes;
 
 use std::sync::Arc;
 
 pub(crate) use taints::untolerated;
-use xebec_api::fit::Demand;
-use xebec_api::scheduler_profiles::{Plugin, Profile};
-
-use crate::decision::Reason;
-use crate::node::{NodeState, Offer};
-
 pub(crate) use volumes::free_volume;
+use xebec_model::fit::PodRequirements;
 
-/// A node with a Node object, and the pod that asks for it.
-pub struct Question<'a> {
-    /// What the pod asks for.
-    pub demand: &'a Demand,
-    /// The node and what is taken of it.
+pub use crate::compat::deprecated_filter_aliases::*;
+use crate::decision::Reason;
+use crate::node::{NodeAttributes, NodeState};
+use crate::profiles::{Plugin, Profile};
+
+/// The input of a filter: a pod, and a node whose Node object exists.
+pub struct FilterInput<'a> {
+    /// The pod's requirements.
+    pub demand: &'a PodRequirements,
+    /// The node and its current usage.
     pub node: &'a NodeState,
-    /// What the node offers.
-    pub offer: &'a Offer,
-    /// How the rules are to be understood.
+    /// The node's attributes.
+    pub offer: &'a NodeAttributes,
+    /// The scheduler profile that configures the filters.
     pub profile: &'a Profile,
-    /// Whether those are thought away who have claims of the pod for themselves.
+    /// Whether to assume that other pods have released the pod's `ReadWriteOncePod` claims, as in a preemption trial.
     pub claims_are_free: bool,
 }
 
-/// A rule: the reasons against, empty if there is none.
-pub type Rule = fn(&Question<'_>) -> Vec<Reason>;
+/// A filter returns the reasons why the pod does not fit; empty if it fits.
+pub type Filter = fn(&FilterInput<'_>) -> Vec<Reason>;
 
-/// The rules, cheap and decisive first, each with the plugin that turns it off. The first that objects gives the reasons.
-const RULES: &[(Option<Plugin>, Rule)] = &[
+/// The filters, cheap and selective ones first, each with the plugin name by which a profile can disable it. The first
+/// that fails supplies the reasons.
+const FILTERS: &[(Option<Plugin>, Filter)] = &[
     (Some(Plugin::NodeUnschedulable), unschedulable::check),
     (Some(Plugin::NodeName), node_name::check),
     (None, node_ready::check),
     (Some(Plugin::TaintToleration), taints::check),
     (Some(Plugin::NodeAffinity), node_selector::check),
-    (None, own_users::check),
+    (None, user_namespaces::check),
     (None, volumes::check),
     (None, devices::check),
     (Some(Plugin::NodePorts), host_ports::check),
     (Some(Plugin::NodeResourcesFit), resources::check),
 ];
 
-/// The rules that hold under a profile.
+/// The filters that a profile enables.
 #[derive(Default)]
 pub(crate) struct Filters {
     pub(crate) profile: Arc<Profile>,
-    rules: Vec<Rule>,
+    filters: Vec<Filter>,
 }
 
 impl Filters {
     pub(crate) fn new(profile: Arc<Profile>) -> Self {
         let is_on = |plugin: Plugin| !profile.off.contains(&plugin);
-        let usual = RULES.iter().filter(|(plugin, _)| plugin.is_none_or(is_on)).map(|(_, rule)| *rule);
-        // First, or pods would wait for room on nodes that are not for them.
-        let has_more = profile.added_affinity.is_some() && is_on(Plugin::NodeAffinity);
-        let rules = has_more.then_some(added_affinity::check as Rule).into_iter().chain(usual).collect();
-        Self { profile, rules }
+        let enabled = FILTERS.iter().filter(|(plugin, _)| plugin.is_none_or(is_on)).map(|(_, filter)| *filter);
+        // Runs first; otherwise pods would wait for room on nodes that they can never use.
+        let has_added_affinity = profile.added_affinity.is_some() && is_on(Plugin::NodeAffinity);
+        let filters =
+            has_added_affinity.then_some(added_affinity::check as Filter).into_iter().chain(enabled).collect();
+        Self { profile, filters }
     }
 
-    /// Whether no rule objects.
-    pub(crate) fn fits(&self, demand: &Demand, node: &NodeState) -> bool {
-        node.offer.as_ref().is_some_and(|offer| {
-            let question = Question { demand, node, offer, profile: &self.profile, claims_are_free: false };
-            self.rules.iter().all(|rule| rule(&question).is_empty())
+    /// Whether all filters pass.
+    pub(crate) fn fits(&self, demand: &PodRequirements, node: &NodeState) -> bool {
+        node.offer.as_ref().is_some_and(|attributes| {
+            let input = FilterInput { demand, node, offer: attributes, profile: &self.profile, claims_are_free: false };
+            self.filters.iter().all(|filter| filter(&input).is_empty())
         })
     }
 
-    /// The reasons of the first rule that objects.
-    pub(crate) fn reasons(&self, demand: &Demand, node: &NodeState) -> Vec<Reason> {
+    /// Returns the reasons of the first filter that fails.
+    pub(crate) fn reasons(&self, demand: &PodRequirements, node: &NodeState) -> Vec<Reason> {
         self.reasons_if(demand, node, false)
     }
 
-    /// The same if others have, or have no longer, claims of the pod for themselves.
-    pub(crate) fn reasons_if(&self, demand: &Demand, node: &NodeState, claims_are_free: bool) -> Vec<Reason> {
-        let Some(offer) = &node.offer else { return Vec::new() };
-        let question = Question { demand, node, offer, profile: &self.profile, claims_are_free };
-        self.rules.iter().map(|rule| rule(&question)).find(|reasons| !reasons.is_empty()).unwrap_or_default()
+    /// Like [`Self::reasons`], optionally assuming that the pod's `ReadWriteOncePod` claims are free.
+    pub(crate) fn reasons_if(&self, demand: &PodRequirements, node: &NodeState, claims_are_free: bool) -> Vec<Reason> {
+        let Some(attributes) = &node.offer else { return Vec::new() };
+        let input = FilterInput { demand, node, offer: attributes, profile: &self.profile, claims_are_free };
+        self.filters.iter().map(|filter| filter(&input)).find(|reasons| !reasons.is_empty()).unwrap_or_default()
     }
 
-    /// Whether the pod asks for more than the node has, whoever is on it.
-    pub(crate) fn is_too_large(&self, demand: &Demand, offer: &Offer) -> bool {
-        let counts = !self.profile.off.contains(&Plugin::NodeResourcesFit);
-        counts && resources::is_too_large(demand, offer, &self.profile)
+    /// Whether the pod requests more than the node's allocatable resources, so that it would not fit even on the empty
+    /// node.
+    pub(crate) fn is_too_large(&self, demand: &PodRequirements, attributes: &NodeAttributes) -> bool {
+        let is_enabled = !self.profile.off.contains(&Plugin::NodeResourcesFit);
+        is_enabled && resources::is_too_large(demand, attributes, &self.profile)
     }
 }
 
-/// Why a node would not have a pod that gets its node by this profile.
-pub fn reasons(demand: &Demand, node: &NodeState, profile: &Arc<Profile>) -> Vec<Reason> {
+/// Returns the reasons why a pod does not fit on a node under this profile.
+pub fn reasons(demand: &PodRequirements, node: &NodeState, profile: &Arc<Profile>) -> Vec<Reason> {
     Filters::new(profile.clone()).reasons(demand, node)
 }
 
-/// One reason if `objects`.
-fn object(objects: bool, reason: Reason) -> Vec<Reason> {
-    if objects { vec![reason] } else { Vec::new() }
+/// Returns `reason` if `is_rejected` holds, and otherwise no reasons.
+fn reject_if(is_rejected: bool, reason: Reason) -> Vec<Reason> {
+    if is_rejected { vec![reason] } else { Vec::new() }
 }

@@ -1,17 +1,17 @@
-//! Every taint that keeps pods away must be tolerated. The first that is not gives the reason.
+//! The pod must tolerate every `NoSchedule` and `NoExecute` taint. The first untolerated one is reported.
 
-use xebec_api::fit::Demand;
+use xebec_model::fit::PodRequirements;
 
-use super::Question;
+use super::FilterInput;
 use crate::decision::Reason;
-use crate::node::{Offer, Taint};
+use crate::node::{NodeAttributes, Taint};
 
-pub(super) fn check(question: &Question<'_>) -> Vec<Reason> {
-    let unwanted = untolerated(question.demand, question.offer);
-    unwanted.map(|t| Reason::Taint { key: t.key.clone(), value: t.value.clone() }).into_iter().collect()
+pub(super) fn check(input: &FilterInput<'_>) -> Vec<Reason> {
+    let first_untolerated = untolerated(input.demand, input.offer);
+    first_untolerated.map(|t| Reason::Taint { key: t.key.clone(), value: t.value.clone() }).into_iter().collect()
 }
 
-/// The first taint that keeps the pod away.
-pub(crate) fn untolerated<'a>(demand: &Demand, offer: &'a Offer) -> Option<&'a Taint> {
-    offer.taints.iter().find(|taint| !demand.tolerates(&taint.key, &taint.value, &taint.effect))
+/// Returns the first such taint that the pod does not tolerate.
+pub(crate) fn untolerated<'a>(demand: &PodRequirements, attributes: &'a NodeAttributes) -> Option<&'a Taint> {
+    attributes.taints.iter().find(|taint| !demand.tolerates(&taint.key, &taint.value, &taint.effect))
 }

@@ -1,11 +1,11 @@
-//! A cordoned node takes only pods that tolerate the taint that stands for cordoning.
+//! A cordoned node accepts only pods that tolerate the `unschedulable` taint.
 
-use super::{Question, object};
+use super::{FilterInput, reject_if};
 use crate::decision::Reason;
 
 const TAINT: &str = "node.kubernetes.io/unschedulable";
 
-pub(super) fn check(question: &Question<'_>) -> Vec<Reason> {
-    let cordoned = question.offer.unschedulable && !question.demand.tolerates(TAINT, "", "NoSchedule");
-    object(cordoned, Reason::Unschedulable)
+pub(super) fn check(input: &FilterInput<'_>) -> Vec<Reason> {
+    let cordoned = input.offer.unschedulable && !input.demand.tolerates(TAINT, "", "NoSchedule");
+    reject_if(cordoned, Reason::Unschedulable)
 }

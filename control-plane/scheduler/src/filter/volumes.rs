@@ -1,63 +1,78 @@
-//! A pod goes where its volumes can be had: those of its claims, or those that its claims would get there.
+//! The node must have access to the pod's bound volumes, and be able to bind or provision volumes for its unbound
+//! claims.
 
 use std::collections::BTreeSet;
 
-use xebec_api::fit::{FreeVolume, Making, SelectorTerm, VolumeNeed};
+use xebec_model::fit::{FreeVolume, Provisioning, SelectorTerm, VolumeRequirement};
 
-use super::Question;
+use super::FilterInput;
 use crate::decision::Reason;
-use crate::node::{NodeState, Offer};
+use crate::node::{NodeAttributes, NodeState};
 
-pub(super) fn check(question: &Question<'_>) -> Vec<Reason> {
-    let is_in_use = question.demand.volumes.iter().any(|need| matches!(need, VolumeNeed::InUse(_)));
-    if is_in_use && !question.claims_are_free {
+pub(super) fn check(input: &FilterInput<'_>) -> Vec<Reason> {
+    let is_in_use = input.demand.volumes.iter().any(|requirement| matches!(requirement, VolumeRequirement::InUse(_)));
+    if is_in_use && !input.claims_are_free {
         return vec![Reason::ClaimInUse];
     }
     let mut taken = BTreeSet::new();
-    question.demand.volumes.iter().find_map(|need| objection(need, question.node, &mut taken)).into_iter().collect()
+    input
+        .demand
+        .volumes
+        .iter()
+        .find_map(|requirement| check_requirement(requirement, input.node, &mut taken))
+        .into_iter()
+        .collect()
 }
 
-fn objection<'a>(need: &'a VolumeNeed, node: &NodeState, taken: &mut BTreeSet<&'a str>) -> Option<Reason> {
-    let offer = node.offer.as_deref()?;
-    match need {
-        VolumeNeed::Reach(terms) => (!reaches(terms.as_deref(), node, offer)).then_some(Reason::VolumeElsewhere),
-        VolumeNeed::Zone(terms) => (!reaches(Some(terms), node, offer)).then_some(Reason::VolumeZone),
-        VolumeNeed::Choice { volumes, making } => {
+fn check_requirement<'a>(
+    requirement: &'a VolumeRequirement,
+    node: &NodeState,
+    taken: &mut BTreeSet<&'a str>,
+) -> Option<Reason> {
+    let attributes = node.offer.as_deref()?;
+    match requirement {
+        VolumeRequirement::Reach(terms) => {
+            (!node_matches(terms.as_deref(), node, attributes)).then_some(Reason::VolumeElsewhere)
+        }
+        VolumeRequirement::Zone(terms) => (!node_matches(Some(terms), node, attributes)).then_some(Reason::VolumeZone),
+        VolumeRequirement::Choice { volumes, making: provisioning } => {
             if free_volume(volumes, node, taken).is_some() {
                 return None;
             }
-            match making.as_ref().filter(|making| is_made(making, node, offer)) {
-                Some(making) => (!has_room(making, offer)).then_some(Reason::NoStorage),
+            match provisioning.as_ref().filter(|provisioning| can_provision(provisioning, node, attributes)) {
+                Some(provisioning) => (!has_capacity(provisioning, attributes)).then_some(Reason::NoStorage),
                 None => Some(Reason::NoVolume),
             }
         }
-        VolumeNeed::Elsewhere(full) => full.binary_search(&node.name).is_ok().then_some(Reason::TooManyVolumes),
-        VolumeNeed::InUse(_) => None,
+        VolumeRequirement::Elsewhere(full) => full.binary_search(&node.name).is_ok().then_some(Reason::TooManyVolumes),
+        VolumeRequirement::InUse(_) => None,
     }
 }
 
-/// The first of these volumes that the node reaches and no other claim of the pod takes.
+/// Returns the first of these volumes that the node can access and that no other claim of the pod has taken.
 pub(crate) fn free_volume<'a>(
     volumes: &'a [FreeVolume],
     node: &NodeState,
     taken: &mut BTreeSet<&'a str>,
 ) -> Option<&'a FreeVolume> {
-    let offer = node.offer.as_deref()?;
-    let free = |volume: &&FreeVolume| !taken.contains(&*volume.name) && reaches(volume.reach.as_deref(), node, offer);
+    let attributes = node.offer.as_deref()?;
+    let free = |volume: &&FreeVolume| {
+        !taken.contains(&*volume.name) && node_matches(volume.reach.as_deref(), node, attributes)
+    };
     let found = volumes.iter().find(free)?;
     taken.insert(&found.name);
     Some(found)
 }
 
-fn is_made(making: &Making, node: &NodeState, offer: &Offer) -> bool {
-    let terms = Some(making.terms.as_slice()).filter(|terms| !terms.is_empty());
-    (offer.keeps_local_path || !making.is_local_path) && reaches(terms, node, offer)
+fn can_provision(provisioning: &Provisioning, node: &NodeState, attributes: &NodeAttributes) -> bool {
+    let terms = Some(provisioning.terms.as_slice()).filter(|terms| !terms.is_empty());
+    (attributes.has_local_path || !provisioning.is_local_path) && node_matches(terms, node, attributes)
 }
 
-fn has_room(making: &Making, offer: &Offer) -> bool {
-    making.room.as_ref().is_none_or(|room| room.iter().any(|nodes| nodes.matches(&offer.labels)))
+fn has_capacity(provisioning: &Provisioning, attributes: &NodeAttributes) -> bool {
+    provisioning.room.as_ref().is_none_or(|room| room.iter().any(|nodes| nodes.matches(&attributes.labels)))
 }
 
-fn reaches(terms: Option<&[SelectorTerm]>, node: &NodeState, offer: &Offer) -> bool {
-    terms.is_none_or(|terms| terms.iter().any(|term| term.matches(&offer.labels, &node.name)))
+fn node_matches(terms: Option<&[SelectorTerm]>, node: &NodeState, attributes: &NodeAttributes) -> bool {
+    terms.is_none_or(|terms| terms.iter().any(|term| term.matches(&attributes.labels, &node.name)))
 }

@@ -1,17 +1,18 @@
-//! Cpu and memory should be taken in like measure, so that neither is left over without the other. A profile may name other resources.
+//! Prefers nodes whose CPU and memory utilization would be balanced, so that neither is stranded. A profile may list
+//! other resources.
 
-use super::{MAX, Question};
+use super::{MAX, ScoreInput};
 
-pub(super) fn score(question: &Question<'_>) -> i64 {
-    let resources = &question.profile.balanced_resources;
+pub(super) fn score(input: &ScoreInput<'_>) -> i64 {
+    let resources = &input.profile.balanced_resources;
     if resources.is_empty() {
-        let (cpu, memory) = question.taken;
+        let (cpu, memory) = input.utilization;
         return MAX - (cpu - memory).abs() / 2;
     }
-    MAX - deviation(&resources.iter().filter_map(|name| question.share_of(name)).collect::<Vec<_>>())
+    MAX - deviation(&resources.iter().filter_map(|name| input.utilization_of(name)).collect::<Vec<_>>())
 }
 
-/// The standard deviation.
+/// Returns the standard deviation.
 fn deviation(shares: &[i64]) -> i64 {
     let count = shares.len().max(1) as f64;
     let mean = shares.iter().sum::<i64>() as f64 / count;

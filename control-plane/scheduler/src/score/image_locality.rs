@@ -1,18 +1,20 @@
-//! A node that has the pod's images already starts it sooner. Only large images are worth going where they are.
+//! Prefers nodes that already have the pod's images, because it starts sooner there. Only large images make a
+//! difference.
 
-use super::{MAX, Question};
+use super::{MAX, ScoreInput};
 
 const MEBIBYTE: i64 = 1024 * 1024;
-/// Images that are smaller together make no difference, as kube-scheduler has it.
-const LEAST: i64 = 23 * MEBIBYTE;
-/// For each container: beyond it more makes no difference.
-const MOST: i64 = 1000 * MEBIBYTE;
+/// Below this total size, images do not affect the score, as in kube-scheduler.
+const MIN_THRESHOLD: i64 = 23 * MEBIBYTE;
+/// The size per container at which the score reaches its maximum.
+const MAX_CONTAINER_THRESHOLD: i64 = 1000 * MEBIBYTE;
 
-pub(super) fn score(question: &Question<'_>) -> i64 {
-    let there = &question.node.images;
-    let wanted = &question.demand.images;
-    let found = wanted.iter().filter_map(|key| there.binary_search_by_key(key, |(own, _)| *own).ok());
-    let size = found.map(|at| there[at].1).fold(0, i64::saturating_add);
-    let most = MOST * wanted.len().max(1) as i64;
-    MAX * (size.clamp(LEAST, most) - LEAST) / (most - LEAST)
+pub(super) fn score(input: &ScoreInput<'_>) -> i64 {
+    let node_images = &input.node.images;
+    let pod_images = &input.demand.images;
+    let found =
+        pod_images.iter().filter_map(|key| node_images.binary_search_by_key(key, |(image_key, _)| *image_key).ok());
+    let size = found.map(|index| node_images[index].1).fold(0, i64::saturating_add);
+    let max_threshold = MAX_CONTAINER_THRESHOLD * pod_images.len().max(1) as i64;
+    MAX * (size.clamp(MIN_THRESHOLD, max_threshold) - MIN_THRESHOLD) / (max_threshold - MIN_THRESHOLD)
 }

@@ -1,80 +1,80 @@
-//! How well would a pod sit on a node? One rule a file, each from 0 (badly) to [`MAX`] (well).
+//! The scores that rate a node for a pod, one per file, each from 0 (worst) to [`MAX`] (best).
 //!
-//! A score here may depend on the demand and this one node only: a ranking looks again at no other. What a node is worth beside
-//! others is in `beside.rs`.
+//! A score here may depend only on the pod's demand and this one node, because a ranking re-evaluates only nodes that
+//! changed. Scores that are relative to other nodes are in `normalize.rs`.
 
 mod allocated;
 mod balanced;
-pub(crate) mod beside;
 mod image_locality;
+pub(crate) mod normalize;
 mod spread;
 
-use xebec_api::fit::{Demand, Resources};
-use xebec_api::scheduler_profiles::Profile;
+use xebec_model::fit::{PodRequirements, Resources};
 
-use crate::node::{NodeState, Offer};
+use crate::node::{NodeAttributes, NodeState};
+use crate::profiles::Profile;
 
-/// The best score of a rule.
+/// The highest score.
 pub const MAX: i64 = 10_000;
 
-/// A node that fits, as it would be with the pod on it.
-struct Question<'a> {
+/// The input of a score: a feasible node, as it would be with the pod on it.
+struct ScoreInput<'a> {
     profile: &'a Profile,
-    demand: &'a Demand,
+    demand: &'a PodRequirements,
     node: &'a NodeState,
-    offer: &'a Offer,
-    /// Parts per [`MAX`] of cpu and memory that would be taken.
-    taken: (i64, i64),
+    attributes: &'a NodeAttributes,
+    /// The CPU and memory utilization with the pod, scaled to [`MAX`].
+    utilization: (i64, i64),
 }
 
-/// The weighted sum over the rules.
-pub fn score(profile: &Profile, demand: &Demand, node: &NodeState) -> i64 {
-    let Some(offer) = &node.offer else { return 0 };
-    let question = Question { profile, demand, node, offer, taken: taken(demand, node, offer) };
+/// Returns the weighted sum of the scores.
+pub fn score(profile: &Profile, demand: &PodRequirements, node: &NodeState) -> i64 {
+    let Some(attributes) = &node.offer else { return 0 };
+    let input = ScoreInput { profile, demand, node, attributes, utilization: utilization(demand, node, attributes) };
     let weights = &profile.weights;
-    let sum = weights.node_resources_fit * allocated::score(&question)
-        + weights.node_resources_balanced_allocation * balanced::score(&question)
-        + weights.image_locality * image_locality::score(&question);
-    // Who says how pods are spread by default means no other way.
-    let spread = if profile.default_constraints.is_none() { spread::score(&question) } else { 0 };
+    let sum = weights.node_resources_fit * allocated::score(&input)
+        + weights.node_resources_balanced_allocation * balanced::score(&input)
+        + weights.image_locality * image_locality::score(&input);
+    // A profile's default constraints replace the built-in spreading.
+    let spread = if profile.default_constraints.is_none() { spread::score(&input) } else { 0 };
     sum + weights.pod_topology_spread * spread
 }
 
-impl Question<'_> {
-    /// Parts per [`MAX`] of a resource that would be taken. As in kube-scheduler, an extended one counts only for pods that ask for it, and
-    /// none that the node lacks.
-    fn share_of(&self, resource: &str) -> Option<i64> {
-        let of = |amounts: &Resources| match resource {
+impl ScoreInput<'_> {
+    /// Returns a resource's utilization with the pod, scaled to [`MAX`]. As in kube-scheduler, an extended resource
+    /// counts only for pods that request it, and a resource that the node lacks does not count.
+    fn utilization_of(&self, resource: &str) -> Option<i64> {
+        let amount = |amounts: &Resources| match resource {
             "ephemeral-storage" => amounts.ephemeral_storage,
             name => amounts.extended.get(name).copied().unwrap_or(0),
         };
         match resource {
-            "cpu" => Some(self.taken.0),
-            "memory" => Some(self.taken.1),
+            "cpu" => Some(self.utilization.0),
+            "memory" => Some(self.utilization.1),
             _ => {
-                let (wanted, offered) = (of(&self.demand.requests), of(&self.offer.allocatable));
-                let taken = of(&self.node.requested).saturating_add(wanted);
-                let counts = offered > 0 && (wanted > 0 || resource == "ephemeral-storage");
-                counts.then(|| share(taken, offered))
+                let (requested, allocatable) = (amount(&self.demand.requests), amount(&self.attributes.allocatable));
+                let used = amount(&self.node.requested).saturating_add(requested);
+                let is_scored = allocatable > 0 && (requested > 0 || resource == "ephemeral-storage");
+                is_scored.then(|| share(used, allocatable))
             }
         }
     }
 }
 
-fn taken(demand: &Demand, node: &NodeState, offer: &Offer) -> (i64, i64) {
-    let wanted = demand.requests.assumed();
+fn utilization(demand: &PodRequirements, node: &NodeState, attributes: &NodeAttributes) -> (i64, i64) {
+    let requested = demand.requests.with_scoring_defaults();
     (
-        share(node.assumed.0.saturating_add(wanted.milli_cpu), offer.allocatable.milli_cpu),
-        share(node.assumed.1.saturating_add(wanted.memory), offer.allocatable.memory),
+        share(node.assumed.0.saturating_add(requested.milli_cpu), attributes.allocatable.milli_cpu),
+        share(node.assumed.1.saturating_add(requested.memory), attributes.allocatable.memory),
     )
 }
 
-fn share(taken: i64, offered: i64) -> i64 {
-    if offered <= 0 {
+fn share(used: i64, allocatable: i64) -> i64 {
+    if allocatable <= 0 {
         return MAX;
     }
-    let taken = taken.clamp(0, offered);
-    // Only petabytes need the slow division.
-    let wide = || (i128::from(taken) * i128::from(MAX) / i128::from(offered)) as i64;
-    taken.checked_mul(MAX).map_or_else(wide, |parts| parts / offered)
+    let used = used.clamp(0, allocatable);
+    // Only petabyte amounts need the slow 128-bit division.
+    let wide = || (i128::from(used) * i128::from(MAX) / i128::from(allocatable)) as i64;
+    used.checked_mul(MAX).map_or_else(wide, |parts| parts / allocatable)
 }

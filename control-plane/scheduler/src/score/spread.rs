@@ -1,8 +1,8 @@
-//! Pods of one owner, or behind one service, should sit on different nodes. The first of a group on a node counts most:
-//! the score halves with the first, and falls more slowly with each further one.
+//! Spreads the pods of one owner or Service over nodes. The first pod of the group on a node halves the score; each
+//! further one lowers it less.
 
-use super::{MAX, Question};
+use super::{MAX, ScoreInput};
 
-pub(super) fn score(question: &Question<'_>) -> i64 {
-    MAX / (1 + i64::from(question.node.in_group(question.demand.group)))
+pub(super) fn score(input: &ScoreInput<'_>) -> i64 {
+    MAX / (1 + i64::from(input.node.in_group(input.demand.group)))
 }

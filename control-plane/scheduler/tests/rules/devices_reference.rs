@@ -1,15 +1,15 @@
-//! The choice of devices beside a slow one that is obviously right: it tries every set of devices for every request, and looks at the
-//! whole result.
+//! Compares device allocation with a slow, obviously correct reference that tries every set of devices for every
+//! request and validates the complete result.
 
 use serde_json::{Value, json};
 use xebec_scheduler::{DeviceClaimant, PodDeviceClaim};
 
-use crate::devices::{Cluster, DRIVER, claimed, free};
-use crate::reference::Chance;
+use crate::devices::{Cluster, DRIVER, claim_ref, feasible_nodes};
+use crate::reference::SeededRng;
 
 struct Device {
     name: String,
-    /// `None`: all nodes have it.
+    /// `None` if all nodes can access the device.
     node: Option<&'static str>,
     is_fast: bool,
     numa: usize,
@@ -19,12 +19,12 @@ struct Device {
 #[derive(Clone, Copy)]
 struct Choice {
     needs_fast: bool,
-    /// `None`: all.
+    /// `None` for all matching devices.
     count: Option<usize>,
     is_admin: bool,
 }
 
-/// On the attribute `numa`: the same for all devices of these requests, or different for each.
+/// A constraint on the attribute `numa`: equal for all devices of the covered requests, or distinct.
 struct Constraint {
     must_match: bool,
     request: Option<usize>,
@@ -35,7 +35,7 @@ struct Claim {
     constraint: Option<Constraint>,
 }
 
-/// A device for a request of a claim.
+/// A device chosen for a request of a claim.
 #[derive(Clone, Copy)]
 struct Pick<'a> {
     claim: usize,
@@ -47,85 +47,88 @@ struct Pick<'a> {
 const NODES: [&str; 2] = ["n1", "n2"];
 
 fn pairs<'p, 'a>(picks: &'p [Pick<'a>]) -> impl Iterator<Item = (&'p Pick<'a>, &'p Pick<'a>)> {
-    picks.iter().enumerate().flat_map(move |(index, one)| picks[..index].iter().map(move |other| (one, other)))
+    picks.iter().enumerate().flat_map(move |(index, pick)| picks[..index].iter().map(move |other| (pick, other)))
 }
 
-fn is_good(claims: &[Claim], picks: &[Pick<'_>]) -> bool {
-    let clash = |(one, other): (&Pick<'_>, &Pick<'_>)| {
-        let is_shared = one.choice.is_admin || other.choice.is_admin;
-        one.device.name == other.device.name && (one.claim == other.claim || !is_shared)
+fn is_valid(claims: &[Claim], picks: &[Pick<'_>]) -> bool {
+    let clash = |(item, other): (&Pick<'_>, &Pick<'_>)| {
+        let is_shared = item.choice.is_admin || other.choice.is_admin;
+        item.device.name == other.device.name && (item.claim == other.claim || !is_shared)
     };
-    let obeys = |index: usize, constraint: &Constraint| {
-        let concerns =
-            |pick: &Pick<'_>| pick.claim == index && constraint.request.is_none_or(|one| one == pick.request);
-        let mut both = pairs(picks).filter(|(one, other)| concerns(one) && concerns(other));
-        both.all(|(one, other)| (one.device.numa == other.device.numa) == constraint.must_match)
+    let satisfies = |index: usize, constraint: &Constraint| {
+        let is_covered =
+            |pick: &Pick<'_>| pick.claim == index && constraint.request.is_none_or(|item| item == pick.request);
+        let mut both = pairs(picks).filter(|(item, other)| is_covered(item) && is_covered(other));
+        both.all(|(item, other)| (item.device.numa == other.device.numa) == constraint.must_match)
     };
     picks.iter().all(|pick| pick.choice.is_admin || !pick.device.is_taken)
         && !pairs(picks).any(clash)
-        && claims.iter().enumerate().all(|(index, claim)| claim.constraint.iter().all(|one| obeys(index, one)))
+        && claims.iter().enumerate().all(|(index, claim)| claim.constraint.iter().all(|item| satisfies(index, item)))
 }
 
-/// Whether there is any good result for the requests from this one on.
-fn can_serve<'a>(claims: &[Claim], at: (usize, usize), here: &[&'a Device], picks: &[Pick<'a>]) -> bool {
+/// Whether a valid allocation exists for the requests from `at` on.
+fn can_allocate<'a>(claims: &[Claim], at: (usize, usize), node_devices: &[&'a Device], picks: &[Pick<'a>]) -> bool {
     let (claim, request) = at;
-    let Some(of) = claims.get(claim) else { return is_good(claims, picks) };
-    let Some(choices) = of.requests.get(request) else { return can_serve(claims, (claim + 1, 0), here, picks) };
+    let Some(current) = claims.get(claim) else { return is_valid(claims, picks) };
+    let Some(choices) = current.requests.get(request) else {
+        return can_allocate(claims, (claim + 1, 0), node_devices, picks);
+    };
     choices.iter().any(|choice| {
-        let fitting: Vec<&'a Device> = here.iter().copied().filter(|one| one.is_fast || !choice.needs_fast).collect();
+        let fitting: Vec<&'a Device> =
+            node_devices.iter().copied().filter(|candidate| candidate.is_fast || !choice.needs_fast).collect();
         let count = choice.count.unwrap_or(fitting.len());
         let mut sets = (1_u32..1 << fitting.len()).filter(|set| usize::try_from(set.count_ones()) == Ok(count));
         sets.any(|set| {
             let chosen = fitting.iter().enumerate().filter(|(index, _)| (set >> index) & 1 == 1);
             let chosen = chosen.map(|(_, device)| Pick { claim, request, choice: *choice, device });
             let all: Vec<Pick<'a>> = picks.iter().copied().chain(chosen).collect();
-            can_serve(claims, (claim, request + 1), here, &all)
+            can_allocate(claims, (claim, request + 1), node_devices, &all)
         })
     })
 }
 
-fn devices(chance: &mut Chance) -> Vec<Device> {
+fn devices(rng: &mut SeededRng) -> Vec<Device> {
     let places = [Some("n1"), Some("n2"), None];
     let device = |number: usize| Device {
         name: format!("d{number}"),
-        node: places[chance.below(3)],
-        is_fast: chance.below(2) == 0,
-        numa: chance.below(2),
-        is_taken: chance.below(4) == 0,
+        node: places[rng.below(3)],
+        is_fast: rng.below(2) == 0,
+        numa: rng.below(2),
+        is_taken: rng.below(4) == 0,
     };
     (0..6).map(device).collect()
 }
 
-fn alternatives(chance: &mut Chance) -> Vec<Choice> {
-    let count = 1 + chance.below(2);
+fn alternatives(rng: &mut SeededRng) -> Vec<Choice> {
+    let count = 1 + rng.below(2);
     let choice = |_| Choice {
-        needs_fast: chance.below(2) == 0,
-        count: Some(1 + chance.below(3)).filter(|count| *count < 3),
-        // Alternatives cannot ask for it.
-        is_admin: count == 1 && chance.below(4) == 0,
+        needs_fast: rng.below(2) == 0,
+        count: Some(1 + rng.below(3)).filter(|count| *count < 3),
+        // Subrequests cannot have admin access.
+        is_admin: count == 1 && rng.below(4) == 0,
     };
     (0..count).map(choice).collect()
 }
 
-fn claim(chance: &mut Chance) -> Claim {
-    let count = 1 + chance.below(2);
-    let requests: Vec<Vec<Choice>> = (0..count).map(|_| alternatives(chance)).collect();
-    let request = Some(chance.below(3)).filter(|one| *one < requests.len());
-    let constraint = Constraint { must_match: chance.below(2) == 0, request };
-    Claim { requests, constraint: Some(constraint).filter(|_| chance.below(3) > 0) }
+fn claim(rng: &mut SeededRng) -> Claim {
+    let count = 1 + rng.below(2);
+    let requests: Vec<Vec<Choice>> = (0..count).map(|_| alternatives(rng)).collect();
+    let request = Some(rng.below(3)).filter(|request_index| *request_index < requests.len());
+    let constraint = Constraint { must_match: rng.below(2) == 0, request };
+    Claim { requests, constraint: Some(constraint).filter(|_| rng.below(3) > 0) }
 }
 
-fn written(claim: &Claim) -> Value {
+fn to_json(claim: &Claim) -> Value {
     let choice = |choice: &Choice| {
         let mode = if choice.count.is_some() { "ExactCount" } else { "All" };
         let class = if choice.needs_fast { "fast" } else { "gpu" };
         json!({"deviceClassName": class, "allocationMode": mode, "count": choice.count, "adminAccess": choice.is_admin})
     };
     let request = |(index, choices): (usize, &Vec<Choice>)| match choices.as_slice() {
-        [one] => json!({"name": format!("r{index}"), "exactly": choice(one)}),
+        [alternative] => json!({"name": format!("r{index}"), "exactly": choice(alternative)}),
         several => {
-            let named = |(index, one): (usize, &Choice)| {
-                let mut named = choice(one);
+            let named = |(index, alternative): (usize, &Choice)| {
+                let mut named = choice(alternative);
                 named["name"] = json!(format!("c{index}"));
                 named
             };
@@ -141,18 +144,18 @@ fn written(claim: &Claim) -> Value {
     json!({"requests": requests, "constraints": constraints.collect::<Vec<_>>()})
 }
 
-/// The same world for the scheduler.
+/// Builds the same devices and claims for the real scheduler.
 fn cluster(devices: &[Device], claims: &[Claim]) -> Cluster {
     let mut cluster = Cluster::new(&NODES);
     cluster.class("fast", &format!("device.attributes['{DRIVER}'].fast"));
     for place in [Some("n1"), Some("n2"), None] {
-        let here = devices.iter().filter(|device| device.node == place);
-        let here = here.map(|device| {
+        let node_devices = devices.iter().filter(|device| device.node == place);
+        let node_devices = node_devices.map(|device| {
             let attributes = json!({"fast": {"bool": device.is_fast}, "numa": {"int": device.numa}});
             json!({"name": device.name, "attributes": attributes})
         });
         let pool = place.unwrap_or("network");
-        let mut slice = json!({"devices": here.collect::<Vec<_>>()});
+        let mut slice = json!({"devices": node_devices.collect::<Vec<_>>()});
         match place {
             Some(node) => slice["nodeName"] = json!(node),
             None => slice["allNodes"] = json!(true),
@@ -165,40 +168,44 @@ fn cluster(devices: &[Device], claims: &[Claim]) -> Cluster {
     let taken = json!({"allocation": {"devices": {"results": taken.collect::<Vec<_>>()}}});
     cluster.claim("others", json!({}), taken);
     for (index, claim) in claims.iter().enumerate() {
-        cluster.claim(&format!("c{index}"), written(claim), json!({}));
+        cluster.claim(&format!("c{index}"), to_json(claim), json!({}));
     }
     cluster
 }
 
 #[test]
-fn claims_get_devices_where_there_is_any_way_to_serve_them() {
-    let mut served = 0;
+fn allocation_succeeds_exactly_where_the_reference_finds_one() {
+    let mut feasible = 0;
     for seed in 0..150 {
-        let mut chance = Chance::new(seed);
-        let devices = devices(&mut chance);
-        let claims: Vec<Claim> = (0..1 + chance.below(2)).map(|_| claim(&mut chance)).collect();
+        let mut rng = SeededRng::new(seed);
+        let devices = devices(&mut rng);
+        let claims: Vec<Claim> = (0..1 + rng.below(2)).map(|_| claim(&mut rng)).collect();
         let mut cluster = cluster(&devices, &claims);
-        let names: Vec<PodDeviceClaim> = (0..claims.len()).map(|index| claimed(&format!("c{index}"))).collect();
+        let names: Vec<PodDeviceClaim> = (0..claims.len()).map(|index| claim_ref(&format!("c{index}"))).collect();
         let expected = NODES.into_iter().filter(|node| {
-            let here: Vec<&Device> = devices.iter().filter(|one| one.node.is_none_or(|own| own == *node)).collect();
-            can_serve(&claims, (0, 0), &here, &[])
+            let node_devices: Vec<&Device> =
+                devices.iter().filter(|device| device.node.is_none_or(|device_node| device_node == *node)).collect();
+            can_allocate(&claims, (0, 0), &node_devices, &[])
         });
         let expected: Vec<&str> = expected.collect();
-        assert_eq!(free(&mut cluster, &names), expected, "seed {seed}");
-        served += expected.len();
+        assert_eq!(feasible_nodes(&mut cluster, &names), expected, "seed {seed}");
+        feasible += expected.len();
         if let Some(node) = expected.first() {
             let pod = DeviceClaimant { uid: "p", claims: &names };
-            let grants = cluster.devices.allocate(pod, cluster.snapshot.named(node).unwrap()).unwrap();
+            let grants = cluster.devices.allocate(pod, cluster.snapshot.node_by_name(node).unwrap()).unwrap();
             assert_eq!(grants.len(), claims.len(), "seed {seed}");
             let picks =
                 picks(&devices, &claims, &grants.iter().map(|grant| json!(grant.allocation)).collect::<Vec<_>>());
-            assert!(is_good(&claims, &picks), "seed {seed}");
+            assert!(is_valid(&claims, &picks), "seed {seed}");
         }
     }
-    assert!((50..250).contains(&served), "{served} of 300 cases say little");
+    assert!(
+        (50..250).contains(&feasible),
+        "{feasible} of 300 cases are feasible; the test needs a mix of both outcomes"
+    );
 }
 
-/// What was given, as the reference sees it.
+/// Converts the scheduler's allocations to the reference's representation.
 fn picks<'a>(devices: &'a [Device], claims: &[Claim], allocations: &[Value]) -> Vec<Pick<'a>> {
     let mut picks = Vec::new();
     for (claim, allocation) in allocations.iter().enumerate() {

@@ -1,12 +1,12 @@
-//! What the scheduler decides, rule by rule, beside a slow reference, and at whose expense.
+//! Tests of the scheduler's decisions: rule by rule, against a slow reference implementation, and for preemption.
 
-// A test may fail where it stands.
+// Tests may panic on unexpected errors.
 #![allow(clippy::unwrap_used)]
 
 mod devices;
 mod devices_reference;
+mod fixtures;
 mod preemption;
 mod profiles;
 mod reference;
 mod table;
-mod world;

@@ -1,14 +1,15 @@
-//! Each rule as a table: nodes `a1`, `a2` in zone a, `b1` in zone b, `x` in none; some pods; and which nodes take the next one.
+//! Table tests for each rule: given the nodes `a1` and `a2` in zone a, `b1` in zone b and `x` in no zone, and some
+//! pods, which nodes accept the next pod.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use xebec_api::Object;
-use xebec_api::scheduler_profiles::Profile;
+use xebec_model::Object;
+use xebec_scheduler::profiles::Profile;
 use xebec_scheduler::{Candidate, Decision};
 
-use crate::world::{bound, merge, node, pod, refusal, schedule, snapshot, takers, with};
+use crate::fixtures::{bound, failure_message, feasible_nodes, merge, node, pod, schedule, snapshot, with};
 
 fn nodes() -> Vec<Object> {
     let zone = |zone: &str| json!({"zone": zone});
@@ -22,7 +23,7 @@ fn nodes() -> Vec<Object> {
 }
 
 fn check(pods: &[Object], spec: Value, expect: &[&str]) {
-    assert_eq!(takers(&nodes(), pods, &pod("new", "web", "", spec.clone())), expect, "{spec}");
+    assert_eq!(feasible_nodes(&nodes(), pods, &pod("new", "web", "", spec.clone())), expect, "{spec}");
 }
 
 fn term(key: &str, app: &str) -> Value {
@@ -34,10 +35,10 @@ fn required(kind: &str, terms: Value) -> Value {
 }
 
 fn spread(constraint: Value) -> Value {
-    let mut one = json!({"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "topologyKey": "zone",
+    let mut spread_constraint = json!({"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "topologyKey": "zone",
         "labelSelector": {"matchLabels": {"app": "web"}}});
-    merge(&mut one, constraint);
-    json!({"topologySpreadConstraints": [one]})
+    merge(&mut spread_constraint, constraint);
+    json!({"topologySpreadConstraints": [spread_constraint]})
 }
 
 #[test]
@@ -57,18 +58,22 @@ fn node_affinity() {
 }
 
 #[test]
-fn users_of_a_pods_own() {
-    let can = |it: bool| json!({"status": {"runtimeHandlers": [{"name": "", "features": {"userNamespaces": it}}]}});
-    let nodes =
-        [node("old", json!({}), json!({})), node("not", json!({}), can(false)), node("can", json!({}), can(true))];
-    let takers = |host_users: Value| takers(&nodes, &[], &pod("new", "web", "", json!({"hostUsers": host_users})));
+fn user_namespaces_require_node_support() {
+    let node_status = |supported: bool| json!({"status": {"runtimeHandlers": [{"name": "", "features": {"userNamespaces": supported}}]}});
+    let nodes = [
+        node("old", json!({}), json!({})),
+        node("not", json!({}), node_status(false)),
+        node("can", json!({}), node_status(true)),
+    ];
+    let takers =
+        |host_users: Value| feasible_nodes(&nodes, &[], &pod("new", "web", "", json!({"hostUsers": host_users})));
     assert_eq!(takers(json!(false)), ["can"]);
     assert_eq!(takers(json!(true)), ["old", "not", "can"]);
 }
 
-/// As a DaemonSet makes its pods.
+/// The pod is pinned by node affinity, as DaemonSet pods are.
 #[test]
-fn a_pod_that_is_for_one_node() {
+fn pinned_pod_is_evaluated_only_on_its_node() {
     let for_a1 = |spec: Value| {
         let name = json!({"key": "metadata.name", "operator": "In", "values": ["a1"]});
         let mut all = required("nodeAffinity", json!({"nodeSelectorTerms": [{"matchFields": [name]}]}));
@@ -80,14 +85,14 @@ fn a_pod_that_is_for_one_node() {
     let big = [pod("big", "big", "a1", cores("3"))];
     assert_eq!(bound(&placed(&big, cores("1"))), "a1");
     assert_eq!(
-        refusal(&placed(&big, cores("2"))),
+        failure_message(&placed(&big, cores("2"))),
         "0/4 nodes are available: 1 Insufficient cpu, 3 node(s) didn't match Pod's node affinity/selector. \
          preemption: 0/4 nodes are available: 1 No preemption victims found for incoming pod, \
          3 Preemption is not helpful for scheduling."
     );
     let apart = required("podAntiAffinity", json!([term("zone", "db")]));
     let near = [pod("db", "db", "a2", json!({}))];
-    assert!(refusal(&placed(&near, apart.clone())).contains("1 node(s) didn't match pod anti-affinity rules"));
+    assert!(failure_message(&placed(&near, apart.clone())).contains("1 node(s) didn't match pod anti-affinity rules"));
     assert_eq!(bound(&placed(&[pod("db", "db", "b1", json!({}))], apart)), "a1");
     let low = [with(&big[0], json!({"spec": {"priority": -1}}))];
     let taken = placed(&low, cores("2"));
@@ -102,11 +107,11 @@ fn pod_affinity() {
     check(&db, near(json!([term("kubernetes.io/hostname", "db")])), &["a1"]);
     check(&db, near(json!([term("zone", "cache")])), &[]);
     check(&db, near(json!([term("zone", "db"), term("zone", "cache")])), &[]);
-    // The first of a group begins where it likes, if the node has the label at all.
+    // The first pod of a group may go to any node that has the topology key.
     check(&db, near(json!([term("zone", "web")])), &["a1", "a2", "b1"]);
     let second = [pod("web", "web", "b1", json!({}))];
     check(&second, near(json!([term("zone", "web")])), &["b1"]);
-    // Who is not of the group does not begin it.
+    // A pod that does not match its own term cannot be the first.
     check(&[], near(json!([term("zone", "db")])), &[]);
 }
 
@@ -117,9 +122,9 @@ fn pod_anti_affinity() {
     check(&db, apart(json!([term("zone", "db")])), &["b1", "x"]);
     check(&db, apart(json!([term("kubernetes.io/hostname", "db")])), &["a2", "b1", "x"]);
     check(&db, apart(json!([term("zone", "web")])), &["a1", "a2", "b1", "x"]);
-    // What a placed pod wants holds against the new one.
-    let loner = [pod("db", "db", "a1", apart(json!([term("zone", "web")])))];
-    check(&loner, json!({}), &["b1", "x"]);
+    // An existing pod's anti-affinity applies to the new pod.
+    let anti_affine_pod = [pod("db", "db", "a1", apart(json!([term("zone", "web")])))];
+    check(&anti_affine_pod, json!({}), &["b1", "x"]);
     let other = [pod("db", "db", "a1", apart(json!([term("zone", "cache")])))];
     check(&other, json!({}), &["a1", "a2", "b1", "x"]);
 }
@@ -127,20 +132,20 @@ fn pod_anti_affinity() {
 #[test]
 fn namespaces_of_terms() {
     let elsewhere = with(&pod("db", "db", "a1", json!({})), json!({"metadata": {"namespace": "store"}}));
-    let asks = |more: Value| {
-        let mut one = term("zone", "db");
-        merge(&mut one, more);
-        let asking = pod("new", "web", "", required("podAntiAffinity", json!([one])));
+    let is_rejected_with = |more: Value| {
+        let mut db_term = term("zone", "db");
+        merge(&mut db_term, more);
+        let new_pod = pod("new", "web", "", required("podAntiAffinity", json!([db_term])));
         let mut snapshot = snapshot(&nodes()[..1], std::slice::from_ref(&elsewhere));
         let labels = [("team".to_owned(), "red".to_owned())].into();
         snapshot.apply_namespace("store", Some(&labels));
-        refusal(&schedule(&mut snapshot, &asking)).contains("1 node(s) didn't match pod anti-affinity rules")
+        failure_message(&schedule(&mut snapshot, &new_pod)).contains("1 node(s) didn't match pod anti-affinity rules")
     };
-    assert!(!asks(json!({})), "a term is about the pod's own namespace");
-    assert!(asks(json!({"namespaces": ["store"]})));
-    assert!(asks(json!({"namespaceSelector": {}})));
-    assert!(asks(json!({"namespaceSelector": {"matchLabels": {"team": "red"}}})));
-    assert!(!asks(json!({"namespaceSelector": {"matchLabels": {"team": "blue"}}})));
+    assert!(!is_rejected_with(json!({})), "by default a term selects only the pod's own namespace");
+    assert!(is_rejected_with(json!({"namespaces": ["store"]})));
+    assert!(is_rejected_with(json!({"namespaceSelector": {}})));
+    assert!(is_rejected_with(json!({"namespaceSelector": {"matchLabels": {"team": "red"}}})));
+    assert!(!is_rejected_with(json!({"namespaceSelector": {"matchLabels": {"team": "blue"}}})));
 }
 
 #[test]
@@ -150,52 +155,56 @@ fn label_keys_of_terms() {
     };
     let mut new = labelled("new", "", "2");
     let old = [labelled("old", "a1", "1")];
-    let mut one = term("zone", "web");
-    one["matchLabelKeys"] = json!(["revision"]);
-    new = with(&new, json!({"spec": required("podAntiAffinity", json!([one.clone()]))}));
-    assert_eq!(takers(&nodes(), &old, &new), ["a1", "a2", "b1", "x"], "the old revision is another application");
-    one["matchLabelKeys"] = json!(null);
-    one["mismatchLabelKeys"] = json!(["revision"]);
-    new = with(&new, json!({"spec": required("podAntiAffinity", json!([one]))}));
-    assert_eq!(takers(&nodes(), &old, &new), ["b1", "x"], "and now only it is meant");
+    let mut web_term = term("zone", "web");
+    web_term["matchLabelKeys"] = json!(["revision"]);
+    new = with(&new, json!({"spec": required("podAntiAffinity", json!([web_term.clone()]))}));
+    assert_eq!(
+        feasible_nodes(&nodes(), &old, &new),
+        ["a1", "a2", "b1", "x"],
+        "matchLabelKeys excludes the old revision"
+    );
+    web_term["matchLabelKeys"] = json!(null);
+    web_term["mismatchLabelKeys"] = json!(["revision"]);
+    new = with(&new, json!({"spec": required("podAntiAffinity", json!([web_term]))}));
+    assert_eq!(feasible_nodes(&nodes(), &old, &new), ["b1", "x"], "mismatchLabelKeys selects only the old revision");
 }
 
 #[test]
 fn topology_spread() {
-    let one = [pod("web", "web", "a1", json!({}))];
-    check(&one, spread(json!({})), &["b1"]);
-    check(&one, spread(json!({"maxSkew": 2})), &["a1", "a2", "b1"]);
-    check(&one, spread(json!({"whenUnsatisfiable": "ScheduleAnyway"})), &["a1", "a2", "b1", "x"]);
-    check(&one, spread(json!({"labelSelector": {"matchLabels": {"app": "db"}}})), &["a1", "a2", "b1"]);
-    // With fewer zones than wanted, the last counts as empty.
-    let both = [one[0].clone(), pod("web-2", "web", "b1", json!({}))];
+    let one_pod = [pod("web", "web", "a1", json!({}))];
+    check(&one_pod, spread(json!({})), &["b1"]);
+    check(&one_pod, spread(json!({"maxSkew": 2})), &["a1", "a2", "b1"]);
+    check(&one_pod, spread(json!({"whenUnsatisfiable": "ScheduleAnyway"})), &["a1", "a2", "b1", "x"]);
+    check(&one_pod, spread(json!({"labelSelector": {"matchLabels": {"app": "db"}}})), &["a1", "a2", "b1"]);
+    // With fewer zones than `minDomains`, the global minimum is zero.
+    let both = [one_pod[0].clone(), pod("web-2", "web", "b1", json!({}))];
     check(&both, spread(json!({})), &["a1", "a2", "b1"]);
     check(&both, spread(json!({"minDomains": 3})), &[]);
-    // Who is being deleted does not count.
-    let deleted = [with(&one[0], json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}))];
+    // A terminating pod does not count.
+    let deleted = [with(&one_pod[0], json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}))];
     check(&deleted, spread(json!({})), &["a1", "a2", "b1"]);
 }
 
 #[test]
 fn nodes_that_count_for_spreading() {
-    let one = [pod("web", "web", "a1", json!({}))];
+    let one_pod = [pod("web", "web", "a1", json!({}))];
     let mut here = spread(json!({}));
     here["nodeSelector"] = json!({"zone": "a"});
-    check(&one, here.clone(), &["a1", "a2"]);
+    check(&one_pod, here.clone(), &["a1", "a2"]);
     here["topologySpreadConstraints"][0]["nodeAffinityPolicy"] = json!("Ignore");
-    check(&one, here, &[]);
+    check(&one_pod, here, &[]);
     let mut tainted = nodes();
     tainted[2] = with(&tainted[2], json!({"spec": {"taints": [{"key": "busy", "effect": "NoSchedule"}]}}));
-    let asking = |more: Value| takers(&tainted, &one, &pod("new", "web", "", spread(more)));
-    assert_eq!(asking(json!({})), [""; 0], "only the tainted zone has room for one more");
-    assert_eq!(asking(json!({"nodeTaintsPolicy": "Honor"})), ["a1", "a2"]);
+    let feasible_with = |more: Value| feasible_nodes(&tainted, &one_pod, &pod("new", "web", "", spread(more)));
+    assert_eq!(feasible_with(json!({})), [""; 0], "only the tainted zone has room for one more");
+    assert_eq!(feasible_with(json!({"nodeTaintsPolicy": "Honor"})), ["a1", "a2"]);
 }
 
 #[test]
 fn host_ports() {
     let port = |address: &str, port: i32, protocol: &str| {
-        let one = json!({"containerPort": 1, "hostPort": port, "hostIP": address, "protocol": protocol});
-        json!({"containers": [{"name": "main", "ports": [one]}]})
+        let container_port = json!({"containerPort": 1, "hostPort": port, "hostIP": address, "protocol": protocol});
+        json!({"containers": [{"name": "main", "ports": [container_port]}]})
     };
     let taken = [pod("door", "door", "a1", port("10.0.0.1", 80, "TCP"))];
     check(&taken, port("", 80, "TCP"), &["a2", "b1", "x"]);
@@ -217,7 +226,7 @@ fn overhead_counts() {
     check(&taken, more, &["a2", "b1", "x"]);
 }
 
-/// The node that a pod prefers.
+/// Returns the node that a pod is bound to.
 fn preferred(pods: &[Object], spec: Value) -> String {
     bound(&schedule(&mut snapshot(&nodes(), pods), &pod("new", "web", "", spec)))
 }
@@ -233,9 +242,9 @@ fn preferences() {
     assert_eq!(preferred(&db, prefers("podAffinity", near.clone())), "b1");
     let crowded = [pod("db", "db", "a1", json!({}))];
     assert_eq!(preferred(&crowded, prefers("podAntiAffinity", near)), "b1");
-    // What a placed pod would like counts as well.
-    let fond = json!({"weight": 1, "podAffinityTerm": term("zone", "web")});
-    assert_eq!(preferred(&[pod("db", "db", "b1", prefers("podAffinity", fond))], json!({})), "b1");
+    // The preferences of existing pods count too.
+    let preferred_term = json!({"weight": 1, "podAffinityTerm": term("zone", "web")});
+    assert_eq!(preferred(&[pod("db", "db", "b1", prefers("podAffinity", preferred_term))], json!({})), "b1");
     let web = [pod("web", "web", "a2", json!({}))];
     assert_eq!(preferred(&web, spread(json!({"whenUnsatisfiable": "ScheduleAnyway"}))), "b1");
 }
@@ -253,24 +262,25 @@ fn a_node_that_has_the_image_is_preferred() {
 }
 
 #[test]
-fn nodes_are_filled_one_after_the_other_if_that_is_wanted() {
-    let asking = json!({"containers": [{"name": "main", "resources": {"requests": {"cpu": "1", "memory": "2Gi"}}}]});
+fn bin_packing_profile_fills_nodes_one_at_a_time() {
+    let requesting_spec =
+        json!({"containers": [{"name": "main", "resources": {"requests": {"cpu": "1", "memory": "2Gi"}}}]});
     let nodes = ["n1", "n2", "n3"].map(|name| node(name, json!({}), json!({})));
-    let mut snapshot = snapshot(&nodes, &[pod("old", "db", "n2", asking.clone())]);
-    let profile = Arc::new(Profile::filling());
+    let mut snapshot = snapshot(&nodes, &[pod("old", "db", "n2", requesting_spec.clone())]);
+    let profile = Arc::new(Profile::bin_packing());
     let got: Vec<String> = (0..5)
         .map(|number| {
-            let pod = pod(&format!("web-{number}"), "web", "", asking.clone());
+            let pod = pod(&format!("web-{number}"), "web", "", requesting_spec.clone());
             let filling = Candidate { profile: &profile, ..Candidate::new(&pod).unwrap() };
             bound(&snapshot.schedule(&[filling]).remove(0))
         })
         .collect();
     assert_eq!(got, ["n2", "n2", "n2", "n1", "n1"]);
-    assert_eq!(bound(&schedule(&mut snapshot, &pod("last", "web", "", asking))), "n3");
+    assert_eq!(bound(&schedule(&mut snapshot, &pod("last", "web", "", requesting_spec))), "n3");
 }
 
 #[test]
-fn pods_of_a_service_are_rather_spread_over_zones() {
+fn pods_of_a_service_prefer_different_zones() {
     let zone = |name: &str, zone: &str| node(name, json!({"topology.kubernetes.io/zone": zone}), json!({}));
     let nodes = [zone("a1", "a"), zone("a2", "a"), zone("b1", "b")];
     let front = |name: &str, on: &str| {
@@ -283,13 +293,13 @@ fn pods_of_a_service_are_rather_spread_over_zones() {
         snapshot.apply_service("shop", "door", selector);
         bound(&schedule(&mut snapshot, &front("green", "")))
     };
-    assert_eq!(chosen(None), "a2", "green and blue have nothing to do with each other");
-    let door = BTreeMap::from([("role".to_owned(), "front".to_owned())]);
-    assert_eq!(chosen(Some(&door)), "b1", "both are behind one door");
+    assert_eq!(chosen(None), "a2", "without a Service, green and blue are unrelated");
+    let service_selector = BTreeMap::from([("role".to_owned(), "front".to_owned())]);
+    assert_eq!(chosen(Some(&service_selector)), "b1", "both are behind the same Service");
 }
 
 #[test]
-fn every_reason_is_told_in_kubernetes_words() {
+fn failure_reasons_use_kube_scheduler_wording() {
     let mut all = nodes();
     all[3] = with(&all[3], json!({"spec": {"taints": [{"key": "own", "value": "yes", "effect": "NoSchedule"}]}}));
     let db = [pod("db", "db", "a1", json!({}))];
@@ -298,9 +308,9 @@ fn every_reason_is_told_in_kubernetes_words() {
     spec["containers"] = json!([{"name": "main", "resources": {"requests": {"cpu": "3"}}}]);
     let big = json!({"containers": [{"name": "main", "resources": {"requests": {"cpu": "2"}}}]});
     let placed = [db[0].clone(), pod("big", "big", "a2", big)];
-    let told = refusal(&schedule(&mut snapshot(&all, &placed), &pod("new", "web", "", spec)));
+    let message = failure_message(&schedule(&mut snapshot(&all, &placed), &pod("new", "web", "", spec)));
     assert_eq!(
-        told,
+        message,
         "0/4 nodes are available: 1 Insufficient cpu, 1 node(s) didn't match Pod's node affinity/selector, \
          1 node(s) didn't match pod anti-affinity rules, 1 node(s) had untolerated taint {own: yes}. \
          preemption: 0/4 nodes are available: 2 No preemption victims found for incoming pod, \
@@ -308,20 +318,20 @@ fn every_reason_is_told_in_kubernetes_words() {
     );
 }
 
-/// While a pod is resized it counts with the most of what it asks for and what it has.
+/// During a resize, a pod counts with the larger of its requested and its actual resources.
 #[test]
-fn a_resized_pod_takes_more_at_once_and_less_when_its_node_says_so() {
+fn resize_up_counts_immediately_and_resize_down_once_reported() {
     let cores = |cpu: &str| json!({"requests": {"cpu": cpu}});
-    let asking = |cpu: &str| json!({"containers": [{"name": "main", "resources": cores(cpu)}]});
+    let requesting_cpu = |cpu: &str| json!({"containers": [{"name": "main", "resources": cores(cpu)}]});
     let mut snapshot = snapshot(&nodes()[..1], &[]);
-    let mut is_room_beside = |asks: &str, has: &str| {
-        let status = json!({"status": {"containerStatuses": [{"name": "main", "resources": cores(has)}]}});
-        let resized = with(&pod("old", "db", "a1", asking(asks)), status);
+    let mut fits_beside = |requested: &str, actual: &str| {
+        let status = json!({"status": {"containerStatuses": [{"name": "main", "resources": cores(actual)}]}});
+        let resized = with(&pod("old", "db", "a1", requesting_cpu(requested)), status);
         snapshot.apply_pod(resized.meta(), resized.pod().unwrap());
-        let decision = schedule(&mut snapshot, &pod("new", "web", "", asking("2")));
+        let decision = schedule(&mut snapshot, &pod("new", "web", "", requesting_cpu("2")));
         snapshot.remove_pod("new");
         matches!(decision, Decision::Bind { .. })
     };
     let steps = [("1", "1"), ("3", "1"), ("3", "3"), ("1", "3"), ("1", "1")];
-    assert_eq!(steps.map(|(asks, has)| is_room_beside(asks, has)), [true, false, false, false, true]);
+    assert_eq!(steps.map(|(requested, actual)| fits_beside(requested, actual)), [true, false, false, false, true]);
 }

@@ -1,4 +1,4 @@
-//! How long the cluster's certificates are still good, for Prometheus.
+//! A Prometheus metric for the remaining validity of the cluster's certificates.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,11 +14,11 @@ use xebec_proto::v1::Certificate;
 
 use super::Certificates;
 
-/// Looks at those that this master knows when it is asked.
+/// Collects the expiry of the locally known certificates at scrape time.
 struct Expiration(Arc<Certificates>);
 
 impl Certificates {
-    /// Offers the time that is left by purpose.
+    /// Registers the metric, which is labelled by purpose.
     pub fn register(self: &Arc<Self>, registry: &mut Registry) {
         registry.register_collector(Box::new(Expiration(self.clone())));
     }
@@ -32,23 +32,27 @@ impl fmt::Debug for Expiration {
 
 impl Collector for Expiration {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (name, help) = ("xebec_certificate_expiration_seconds", "Until the first certificate of a purpose expires");
+        let (name, help) =
+            ("xebec_certificate_expiration_seconds", "Seconds until the earliest certificate of each purpose expires");
         let mut encoder = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (purpose, seconds) in left(&self.0.here(), Timestamp::now().as_second()) {
+        for (purpose, seconds) in remaining_seconds(&self.0.known_locally(), Timestamp::now().as_second()) {
             ConstGauge::new(seconds).encode(encoder.encode_family(&[("purpose", purpose)])?)?;
         }
         Ok(())
     }
 }
 
-/// How many seconds the first of each purpose has left; less than none, if it has expired.
-fn left(certificates: &[Certificate], now: i64) -> BTreeMap<&str, i64> {
-    let mut left = BTreeMap::new();
-    for one in certificates.iter().filter(|one| one.valid_until != 0) {
-        let seconds = one.valid_until.saturating_sub(now);
-        left.entry(one.purpose.as_str()).and_modify(|least: &mut i64| *least = seconds.min(*least)).or_insert(seconds);
+/// The seconds until the earliest expiry for each purpose. Negative if a certificate has expired.
+fn remaining_seconds(certificates: &[Certificate], now: i64) -> BTreeMap<&str, i64> {
+    let mut remaining_seconds = BTreeMap::new();
+    for cert in certificates.iter().filter(|cert| cert.valid_until != 0) {
+        let seconds = cert.valid_until.saturating_sub(now);
+        remaining_seconds
+            .entry(cert.purpose.as_str())
+            .and_modify(|least: &mut i64| *least = seconds.min(*least))
+            .or_insert(seconds);
     }
-    left
+    remaining_seconds
 }
 
 #[cfg(test)]
@@ -56,10 +60,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_of_a_purpose_counts() {
-        let one =
+    fn earliest_expiry_per_purpose_is_reported() {
+        let cert =
             |purpose: &str, valid_until| Certificate { purpose: purpose.into(), valid_until, ..Certificate::default() };
-        let all = [one("node", 500), one("node", 90), one("node", 0), one("peer", 300)];
-        assert_eq!(left(&all, 100), BTreeMap::from([("node", -10), ("peer", 200)]));
+        let certificates = [cert("node", 500), cert("node", 90), cert("node", 0), cert("peer", 300)];
+        assert_eq!(remaining_seconds(&certificates, 100), BTreeMap::from([("node", -10), ("peer", 200)]));
     }
 }

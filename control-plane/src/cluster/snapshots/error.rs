@@ -1,94 +1,74 @@
-//! Why a snapshot cannot be taken, kept or fetched.
+//! Errors from taking, storing and fetching snapshots.
 
 use std::io;
 use std::path::PathBuf;
 
 use xebec_store::StoreError;
 
-use super::bucket::Refusal;
+use super::bucket::S3Error;
 
-/// Says what could not be done where; the system's or the store's own words are its source.
+/// Names the failed operation and its target. The source is the error from the operating system or the object store.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The cluster has no majority, so nobody knows what belongs into a snapshot.
+    /// The cluster has no quorum, so the current state is unknown.
     #[error("cannot read the cluster's state")]
     State(#[source] StoreError),
-    /// The disk is left to what is more important than a backup.
+    /// The remaining disk space is reserved for data that matters more than a backup.
     #[error(
         "the disk of {} is nearly full: less than {mebibytes} MiB would be left. Free space on it, keep fewer snapshots \
          (--snapshot-retention), or keep them elsewhere (--snapshot-dir)",
         dir.display()
     )]
     NoRoom {
-        /// Where snapshots are kept.
+        /// The snapshot directory.
         dir: PathBuf,
-        /// What must be left.
+        /// The minimum space that must remain free.
         mebibytes: u64,
     },
-    /// A file or directory.
+    /// An operation on a file or directory failed.
     #[error("cannot {operation} {}", path.display())]
     File {
-        /// What was tried.
         operation: &'static str,
-        /// With which.
         path: PathBuf,
-        /// As the system said it.
         #[source]
         source: io::Error,
     },
-    /// Something takes too long.
     #[error("cannot {operation} {place} within {seconds} s")]
     TimedOut {
-        /// What was tried.
         operation: &'static str,
-        /// With which file, directory or object.
+        /// The file, directory or object.
         place: String,
-        /// How long it was waited for.
         seconds: u64,
     },
-    /// There is nothing to prove ourselves with.
     #[error(
-        "there are no credentials for {address}: give --s3-credentials-file, or the variables AWS_ACCESS_KEY_ID and \
-         AWS_SECRET_ACCESS_KEY; for the role of an EC2 instance, that file says `credential_source = Ec2InstanceMetadata`"
+        "no credentials for {address}: set --s3-credentials-file, or the environment variables \
+         AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; to use the role of an EC2 instance, put \
+         `credential_source = Ec2InstanceMetadata` in that file"
     )]
-    NoCredentials {
-        /// The store.
-        address: String,
-    },
-    /// A file of credentials that holds none.
+    NoCredentials { address: String },
+    /// The credentials file contains no usable credentials.
     #[error(
-        "{} has no aws_access_key_id and aws_secret_access_key, each in a line `NAME = VALUE`, and names no role by \
-         `credential_source = Ec2InstanceMetadata` or by role_arn and web_identity_token_file",
+        "{} has no aws_access_key_id and aws_secret_access_key (as `NAME = VALUE` lines), and specifies no \
+         role (with `credential_source = Ec2InstanceMetadata`, or with role_arn and web_identity_token_file)",
         path.display()
     )]
-    BadCredentials {
-        /// The file.
-        path: PathBuf,
-    },
-    /// Whoever reads the credentials can read the whole cluster.
-    #[error("{} can be read by others than its owner: `chmod 600` it, and consider to replace the keys in it", path.display())]
-    OpenCredentials {
-        /// The file.
-        path: PathBuf,
-    },
-    /// The connection to the store cannot be set up.
-    #[error("cannot set up TLS for {address}; --s3-ca-file must hold certificates")]
+    BadCredentials { path: PathBuf },
+    /// Anyone who can read the credentials can read the whole cluster state.
+    #[error("{} is accessible to users other than its owner: run `chmod 600` on it, and consider replacing the \
+         keys in it", path.display())]
+    OpenCredentials { path: PathBuf },
+    #[error("cannot set up TLS for {address}; --s3-ca-file must contain certificates")]
     Tls {
-        /// The store.
         address: String,
-        /// What is wrong.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// The store.
+    /// An object store request failed.
     #[error("cannot {operation} {address}")]
     Bucket {
-        /// What was tried.
         operation: &'static str,
-        /// With what.
         address: String,
-        /// What came of it.
         #[source]
-        source: Refusal,
+        source: S3Error,
     },
 }

@@ -1,23 +1,17 @@
-//! Backups that make themselves: each master takes snapshots on a schedule and keeps some of them on its disk, and one of each time goes to
-//! a store that speaks S3 as well, if there is one.
+//! Automatic backups. Each master takes snapshots on a schedule and retains some on its disk. If an S3-compatible store
+//! is configured, one snapshot per scheduled time is also uploaded there.
 //!
-//! ```text
-//!                  ┌ timing.rs     what is due now            ┐
-//!  keeper.rs ──────┤ task.rs       which snapshots are meant  ├ pure
-//!   │  │           └ name.rs, retention.rs                    ┘
-//!   │  ├─► folder.rs   a master's disk        ┐
-//!   │  └─► bucket/     the store of them all  ┴ places
-//!   └─► status.rs      metrics and status
+//! [`SnapshotManager`] drives the work and reports metrics and status. Pure modules decide what is due (`timing`),
+//! which snapshots an operation applies to (`task`), how they are named (`name`) and which are retained (`retention`).
+//! A `StorageLocation` is either a master's snapshot directory or the bucket that all masters share. `requests` runs
+//! operator requests against all locations.
 //!
-//!  requests.rs    what operators ask of all places
-//! ```
-//!
-//! Nothing is remembered between two runs: what there is says what is missing.
+//! No state is carried between runs: the existing snapshots determine what is missing.
 
 mod bucket;
 mod error;
-mod folder;
-mod keeper;
+mod local_dir;
+mod manager;
 mod name;
 mod requests;
 mod retention;
@@ -28,54 +22,54 @@ mod timing;
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use xebec_api::cron::Schedule;
-
-pub use bucket::{Address, AddressError, Bucket, BucketConfig, Endpoint, EndpointError, Refusal};
+pub use bucket::{Address, AddressError, Bucket, BucketConfig, Endpoint, EndpointError, S3Error};
 pub use error::SnapshotError;
-pub use keeper::{FailureReporter, Keeper, KeeperParts};
+pub use manager::{FailureReporter, SnapshotManager, SnapshotManagerParts};
 pub use name::{NameError, SnapshotName};
 pub use retention::Retention;
-pub use task::Task;
+pub use task::SnapshotTask;
+use xebec_model::workloads::cron::Schedule;
 
-/// Of the masters' data directories.
+pub use crate::compat::deprecated_cluster_snapshots_aliases::*;
+
+/// Name of the default snapshot directory, inside a master's data directory.
 pub const DIRECTORY: &str = "snapshots";
 
-/// When a master takes snapshots, where to, and how many it keeps.
+/// When a master takes snapshots, where it stores them, and how many it retains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotConfig {
-    /// In the time zone of the machine; none: only when somebody asks.
+    /// Evaluated in the machine's time zone. `None` means on demand only.
     pub schedule: Option<Schedule>,
-    /// Of each place.
+    /// Applies to each storage location separately.
     pub retention: Retention,
-    /// None: [`DIRECTORY`] in the data directory.
+    /// Defaults to [`DIRECTORY`] in the data directory.
     pub dir: Option<PathBuf>,
-    /// Where one of each time is copied to.
+    /// The bucket that receives one snapshot per scheduled time.
     pub bucket: Option<BucketConfig>,
 }
 
 impl Default for SnapshotConfig {
     fn default() -> Self {
-        let schedule = Schedule::parse("0 */12 * * *").expect("it is a schedule");
+        let schedule = Schedule::parse("0 */12 * * *").expect("the default schedule is valid");
         SnapshotConfig { schedule: Some(schedule), retention: Retention::default(), dir: None, bucket: None }
     }
 }
 
-/// A snapshot in some place.
+/// A snapshot in a storage location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
-    /// The id of the cluster it is of.
+    /// Id of the cluster that the snapshot was taken from.
     pub cluster: String,
-    /// When it was taken, and by whom.
+    /// Encodes when the snapshot was taken, and by which master.
     pub name: SnapshotName,
-    /// Its size.
     pub bytes: u64,
 }
 
-/// Where snapshots are kept.
+/// A place where snapshots are stored: a local directory or a bucket.
 #[async_trait]
 trait StorageLocation: Send + Sync {
-    /// Those of a cluster, in any order.
+    /// Lists the snapshots of a cluster, in any order.
     async fn list(&self, cluster: &str) -> Result<Vec<SnapshotInfo>, SnapshotError>;
-    /// Deletes one; it may be gone already.
-    async fn remove(&self, kept: &SnapshotInfo) -> Result<(), SnapshotError>;
+    /// Deletes a snapshot. Succeeds if it does not exist.
+    async fn remove(&self, snapshot: &SnapshotInfo) -> Result<(), SnapshotError>;
 }

@@ -1,4 +1,4 @@
-//! What a snapshot is called: when it was taken, at which revision, by which master. The names of older ones sort first.
+//! Snapshot file names, which encode the time, the revision and the master. Older snapshots sort first.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,52 +8,55 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
 const SUFFIX: &str = ".snap";
-/// Without the colons that some file systems and shells do not like.
-const TIME: &str = "%Y%m%dT%H%M%SZ";
-const AHEAD: SignedDuration = SignedDuration::from_hours(1);
+/// Has no colons, which cause problems with some file systems and shells.
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_hours(1);
 
-/// `20300131T120000Z-4711-m1.snap`
+/// A name such as `20300131T120000Z-4711-m1.snap`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotName {
-    /// When it was begun, in whole seconds.
+    /// When the snapshot was started, in whole seconds.
     pub taken: Timestamp,
-    /// The newest revision in it.
+    /// The latest revision in the snapshot.
     pub revision: u64,
     /// The name of the master that took it.
     pub master: String,
 }
 
-/// A text that names no snapshot of ours.
 #[derive(Debug, thiserror::Error)]
-#[error("{0:?} is not the name of a snapshot, such as 20300131T120000Z-4711-m1.snap; `xebec snapshot list` shows them")]
+#[error(
+    "{0:?} is not a snapshot name, such as 20300131T120000Z-4711-m1.snap; run `xebec snapshot list` to see \
+     the names"
+)]
 pub struct NameError(String);
 
 impl SnapshotName {
-    /// One that is taken now.
+    /// Names a snapshot that is taken at `now`.
     pub fn new(now: Timestamp, revision: u64, master: &str) -> SnapshotName {
         let taken = Timestamp::from_second(now.as_second()).unwrap_or(now);
         SnapshotName { taken, revision, master: master.to_owned() }
     }
 
-    /// Whether the clock that it was named by was wrong. Clocks of several masters may differ a little.
-    pub(super) fn is_ahead(&self, now: Timestamp) -> bool {
-        self.taken.duration_since(now) > AHEAD
+    /// Whether the timestamp is so far in the future that the clock must have been wrong. Tolerates small clock skew
+    /// between masters.
+    pub(super) fn is_in_future(&self, now: Timestamp) -> bool {
+        self.taken.duration_since(now) > MAX_CLOCK_SKEW
     }
 
-    fn read(text: &str) -> Option<SnapshotName> {
+    fn parse(text: &str) -> Option<SnapshotName> {
         let (time, rest) = text.strip_suffix(SUFFIX)?.split_once('-')?;
         let (revision, master) = rest.split_once('-')?;
-        let taken = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
+        let taken = DateTime::strptime(TIME_FORMAT, time).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
         let name = SnapshotName { taken, revision: revision.parse().ok()?, master: master.to_owned() };
-        // It becomes a part of paths.
-        let is_ours = xebec_api::names::dns_subdomain(master).is_ok() && name.to_string() == text;
-        is_ours.then_some(name)
+        // Validate strictly, because the name is used in paths.
+        let is_valid = xebec_model::names::dns_subdomain(master).is_ok() && name.to_string() == text;
+        is_valid.then_some(name)
     }
 }
 
 impl fmt::Display for SnapshotName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-{}{SUFFIX}", self.taken.strftime(TIME), self.revision, self.master)
+        write!(f, "{}-{}-{}{SUFFIX}", self.taken.strftime(TIME_FORMAT), self.revision, self.master)
     }
 }
 
@@ -61,7 +64,7 @@ impl FromStr for SnapshotName {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<SnapshotName, NameError> {
-        SnapshotName::read(text).ok_or_else(|| NameError(text.to_owned()))
+        SnapshotName::parse(text).ok_or_else(|| NameError(text.to_owned()))
     }
 }
 
@@ -70,14 +73,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_says_when_where_and_how_much() {
+    fn name_encodes_time_revision_and_master() {
         let name = SnapshotName::new("2030-01-31T12:00:00.5Z".parse().unwrap(), 4711, "m-1.example");
         assert_eq!(name.to_string(), "20300131T120000Z-4711-m-1.example.snap");
         assert_eq!(name.to_string().parse::<SnapshotName>().unwrap(), name);
     }
 
     #[test]
-    fn other_files_are_nobodys_snapshots() {
+    fn other_file_names_are_rejected() {
         for text in [
             "",
             "backup.snap",

@@ -1,4 +1,4 @@
-//! Which snapshots go.
+//! Snapshot retention: decides which snapshots to delete.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -7,33 +7,34 @@ use jiff::Timestamp;
 
 use super::SnapshotName;
 
-/// How many snapshots of a cluster are kept in one place, and for how long.
+/// How many snapshots of a cluster are retained in one location, and for how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// The newest so many.
+    /// Number of most recent snapshots to retain.
     pub count: NonZeroUsize,
-    /// None that is older, but for the newest: where no more could be taken, it is all there is.
+    /// Older snapshots are deleted, except the newest: if no new snapshots can be taken, it is the only backup.
     pub max_age: Option<Duration>,
 }
 
 impl Default for Retention {
     fn default() -> Self {
-        Retention { count: NonZeroUsize::new(5).expect("it is not zero"), max_age: None }
+        Retention { count: NonZeroUsize::new(5).expect("5 is not zero"), max_age: None }
     }
 }
 
 impl Retention {
-    /// Those that are too many or too old.
-    pub(super) fn surplus(&self, mut kept: Vec<SnapshotName>, now: Timestamp) -> Vec<SnapshotName> {
-        kept.sort_unstable();
-        kept.reverse();
-        // Else those that a wrong clock has dated ahead would be the newest for years, and each new one too many.
-        kept.sort_by_key(|name| name.is_ahead(now));
+    /// Returns the snapshots that exceed the count or the maximum age.
+    pub(super) fn expired(&self, mut existing: Vec<SnapshotName>, now: Timestamp) -> Vec<SnapshotName> {
+        existing.sort_unstable();
+        existing.reverse();
+        // Rank future-dated snapshots last. Otherwise those named by a wrong clock would be the newest for years, and
+        // every new snapshot would be pruned.
+        existing.sort_by_key(|name| name.is_in_future(now));
         let is_old = |name: &SnapshotName| {
             let age = Duration::try_from(now.duration_since(name.taken)).unwrap_or_default();
-            self.max_age.is_some_and(|most| age > most)
+            self.max_age.is_some_and(|max_age| age > max_age)
         };
-        let older = kept.into_iter().enumerate().skip(1);
+        let older = existing.into_iter().enumerate().skip(1);
         older.filter(|(newer, name)| *newer >= self.count.get() || is_old(name)).map(|(_, name)| name).collect()
     }
 }
@@ -42,8 +43,8 @@ impl Retention {
 mod tests {
     use super::*;
 
-    /// Snapshots that are so many hours old, and those of them that go.
-    fn check(count: usize, max_age: Option<u64>, kept: &[i64], expect: &[i64]) {
+    /// `existing` and `expected` are ages in hours: of the existing snapshots, and of those to delete.
+    fn check(count: usize, max_age: Option<u64>, existing: &[i64], expected: &[i64]) {
         let now = Timestamp::from_second(1_900_000_000).unwrap();
         let name = |hours: &i64| {
             let taken = Timestamp::from_second(now.as_second() - hours * 3600).unwrap();
@@ -51,12 +52,16 @@ mod tests {
         };
         let max_age = max_age.map(|hours| Duration::from_secs(hours * 3600));
         let retention = Retention { count: NonZeroUsize::new(count).unwrap(), max_age };
-        let expect: Vec<_> = expect.iter().map(name).collect();
-        assert_eq!(retention.surplus(kept.iter().map(name).collect(), now), expect, "{count} {max_age:?} {kept:?}");
+        let expected: Vec<_> = expected.iter().map(name).collect();
+        assert_eq!(
+            retention.expired(existing.iter().map(name).collect(), now),
+            expected,
+            "{count} {max_age:?} {existing:?}"
+        );
     }
 
     #[test]
-    fn the_newest_are_kept() {
+    fn newest_snapshots_are_retained() {
         check(3, None, &[], &[]);
         check(3, None, &[36, 0, 12], &[]);
         check(3, None, &[48, 0, 36, 12, 24], &[36, 48]);
@@ -64,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_go_but_never_the_last() {
+    fn expired_snapshots_are_deleted_except_the_newest() {
         check(5, Some(24), &[0, 12, 24, 25], &[25]);
         check(5, Some(24), &[100, 200], &[200]);
         check(5, Some(24), &[100], &[]);
@@ -72,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_wrong_does_no_harm() {
+    fn future_dated_snapshots_are_deleted_first() {
         check(1, None, &[-100, 0], &[-100]);
         check(2, None, &[-100, 0, 12, 24], &[24, -100]);
     }

@@ -1,4 +1,4 @@
-//! How it goes with the snapshots of one master: for its metrics, and for `xebec cluster status`.
+//! Tracks the snapshot status of one master, for its metrics and for `xebec cluster status`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,13 +9,12 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use xebec_apiserver::environment::rfc3339;
 use xebec_proto::v1::SnapshotStanding;
 
-use crate::environment::rfc3339;
-
-/// The master's own disk.
+/// Location label of the master's local disk.
 pub(super) const DISK: &str = "disk";
-/// The store that speaks S3.
+/// Location label of the S3-compatible object store.
 pub(super) const STORE: &str = "store";
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -23,76 +22,73 @@ struct Labels {
     place: &'static str,
 }
 
-/// What came of the last tries.
+/// The results of the latest snapshot attempts.
 pub(super) struct SnapshotStatus {
-    last: Family<Labels, Gauge>,
+    last_success: Family<Labels, Gauge>,
     failed: Family<Labels, Counter>,
-    now: Mutex<Now>,
+    current: Mutex<CurrentStatus>,
 }
 
 #[derive(Default)]
-struct Now {
-    /// Of the newest good snapshot on the disk.
+struct CurrentStatus {
+    /// Time of the newest valid snapshot on the disk.
     saved: Option<Timestamp>,
-    /// By place, as long as they last.
+    /// The current failure of each location, removed by the next success.
     failures: BTreeMap<&'static str, String>,
 }
 
 impl SnapshotStatus {
-    /// Of a master that uses these places.
+    /// `places` are the storage locations that this master uses.
     pub(super) fn new(places: &[&'static str]) -> SnapshotStatus {
         let failed = Family::<Labels, Counter>::default();
-        // A count that begins with 1 has not grown.
+        // Export 0 first: a counter that first appears with the value 1 shows no increase.
         for &place in places {
             failed.get_or_create(&Labels { place }).inc_by(0);
         }
-        SnapshotStatus { last: Family::default(), failed, now: Mutex::default() }
+        SnapshotStatus { last_success: Family::default(), failed, current: Mutex::default() }
     }
 
-    /// Nothing is amiss, and the newest snapshot there, if there is any, was taken at this time.
+    /// Records a success. `newest` is the time of the newest snapshot in the location, if any.
     pub(super) fn succeeded(&self, place: &'static str, newest: Option<Timestamp>) {
         if let Some(newest) = newest {
-            self.last.get_or_create(&Labels { place }).set(newest.as_second());
+            self.last_success.get_or_create(&Labels { place }).set(newest.as_second());
         }
-        let mut now = self.now();
-        now.failures.remove(place);
+        let mut current = self.current();
+        current.failures.remove(place);
         if place == DISK {
-            now.saved = newest;
+            current.saved = newest;
         }
     }
 
-    /// Somebody has deleted snapshots on the disk, and this is the newest one left.
-    pub(super) fn left(&self, newest: Option<Timestamp>) {
-        self.now().saved = newest;
+    /// Records the newest snapshot that remains on the disk after a deletion.
+    pub(super) fn set_newest_on_disk(&self, newest: Option<Timestamp>) {
+        self.current().saved = newest;
     }
 
-    /// A try came to nothing.
-    pub(super) fn failed(&self, place: &'static str, why: String) {
+    pub(super) fn failed(&self, place: &'static str, reason: String) {
         self.failed.get_or_create(&Labels { place }).inc();
-        self.now().failures.insert(place, why);
+        self.current().failures.insert(place, reason);
     }
 
-    /// Tells of itself.
     pub(super) fn register(&self, registry: &mut Registry) {
-        let last = "When the newest good snapshot was taken, in seconds since 1970";
-        registry.register("xebec_snapshot_last_success_timestamp_seconds", last, self.last.clone());
+        let help = "Unix time in seconds of the latest successful snapshot";
+        registry.register("xebec_snapshot_last_success_timestamp_seconds", help, self.last_success.clone());
         registry.register(
             "xebec_snapshot_failures",
-            "Snapshots that could not be taken or copied",
+            "Number of snapshots that could not be taken or uploaded",
             self.failed.clone(),
         );
     }
 
-    /// As other masters and clients are told.
     pub(super) fn to_wire(&self, master: &str) -> SnapshotStanding {
-        let now = self.now();
-        let failure = now.failures.values().map(String::as_str).collect::<Vec<_>>().join("; ");
-        let saved = now.saved.map(rfc3339).unwrap_or_default();
+        let current = self.current();
+        let failure = current.failures.values().map(String::as_str).collect::<Vec<_>>().join("; ");
+        let saved = current.saved.map(rfc3339).unwrap_or_default();
         SnapshotStanding { master: master.to_owned(), saved, failure }
     }
 
-    fn now(&self) -> MutexGuard<'_, Now> {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    fn current(&self) -> MutexGuard<'_, CurrentStatus> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -101,21 +97,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_told_until_it_is_over() {
+    fn failure_is_reported_until_the_next_success() {
         let status = SnapshotStatus::new(&[DISK, STORE]);
-        let told = || {
+        let reported = || {
             let SnapshotStanding { saved, failure, .. } = status.to_wire("m1");
             (saved, failure)
         };
         status.failed(STORE, "no answer".to_owned());
-        assert_eq!(told(), (String::new(), "no answer".to_owned()));
+        assert_eq!(reported(), (String::new(), "no answer".to_owned()));
         let noon = "2030-01-31T12:00:00Z".parse().ok();
         status.succeeded(DISK, noon);
-        assert_eq!(told(), ("2030-01-31T12:00:00Z".to_owned(), "no answer".to_owned()));
-        status.left(None);
-        assert_eq!(told(), (String::new(), "no answer".to_owned()));
+        assert_eq!(reported(), ("2030-01-31T12:00:00Z".to_owned(), "no answer".to_owned()));
+        status.set_newest_on_disk(None);
+        assert_eq!(reported(), (String::new(), "no answer".to_owned()));
         status.succeeded(STORE, noon);
-        assert_eq!(told().1, "");
+        assert_eq!(reported().1, "");
         let mut registry = Registry::default();
         status.register(&mut registry);
         let mut text = String::new();

@@ -1,4 +1,4 @@
-//! What may be asked about the snapshots in a place, and which of them are meant.
+//! Operations on the snapshots in a storage location, and which snapshots each one selects.
 
 use std::num::NonZeroUsize;
 
@@ -6,39 +6,39 @@ use jiff::Timestamp;
 
 use super::{Retention, SnapshotInfo, SnapshotName};
 
-/// Asked of every place.
+/// An operation that runs on every storage location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Task {
-    /// To show all, also those of the clusters that this one was made from.
+pub enum SnapshotTask {
+    /// Lists all snapshots, including those of the clusters that this cluster was created from.
     List,
-    /// To delete one.
     Delete(SnapshotName),
-    /// To delete what is too much, as the masters' settings have it or by another count. What an earlier cluster has left is not touched:
-    /// somebody may have restored the wrong one.
+    /// Deletes the snapshots that exceed the configured retention, or the given count. Snapshots of earlier clusters
+    /// are left alone, in case the wrong one was restored.
     Prune(Option<NonZeroUsize>),
 }
 
-impl Task {
-    /// Those that it is about, the oldest first. `own` is the cluster's id.
-    pub(super) fn choose(
+impl SnapshotTask {
+    /// Returns the snapshots that the task applies to, oldest first. `cluster_id` is this cluster's id.
+    pub(super) fn select(
         &self,
-        mut kept: Vec<SnapshotInfo>,
-        own: &str,
+        mut snapshots: Vec<SnapshotInfo>,
+        cluster_id: &str,
         retention: Retention,
         now: Timestamp,
     ) -> Vec<SnapshotInfo> {
         match self {
-            Task::List => {}
-            Task::Delete(name) => kept.retain(|kept| kept.name == *name),
-            Task::Prune(count) => {
-                kept.retain(|kept| kept.cluster == own);
+            SnapshotTask::List => {}
+            SnapshotTask::Delete(name) => snapshots.retain(|snapshots| snapshots.name == *name),
+            SnapshotTask::Prune(count) => {
+                snapshots.retain(|snapshots| snapshots.cluster == cluster_id);
                 let retention = Retention { count: count.unwrap_or(retention.count), ..retention };
-                let surplus = retention.surplus(kept.iter().map(|kept| kept.name.clone()).collect(), now);
-                kept.retain(|kept| surplus.contains(&kept.name));
+                let surplus =
+                    retention.expired(snapshots.iter().map(|snapshots| snapshots.name.clone()).collect(), now);
+                snapshots.retain(|snapshots| surplus.contains(&snapshots.name));
             }
         }
-        kept.sort_by_cached_key(|kept| kept.name.clone());
-        kept
+        snapshots.sort_by_cached_key(|snapshots| snapshots.name.clone());
+        snapshots
     }
 }
 
@@ -46,23 +46,23 @@ impl Task {
 mod tests {
     use super::*;
 
-    fn check(task: &Task, expect: &[(&str, u64)]) {
-        let kept = |(cluster, revision): &(&str, u64)| {
+    fn check(task: &SnapshotTask, expected: &[(&str, u64)]) {
+        let snapshot = |(cluster, revision): &(&str, u64)| {
             let taken = Timestamp::from_second(1_900_000_000 + i64::try_from(*revision).unwrap()).unwrap();
             SnapshotInfo { cluster: (*cluster).to_owned(), name: SnapshotName::new(taken, *revision, "m1"), bytes: 1 }
         };
         let all = [("new", 9), ("new", 7), ("new", 8), ("old", 1), ("old", 2)];
         let retention = Retention { count: NonZeroUsize::new(2).unwrap(), max_age: None };
-        let chosen = task.choose(all.iter().map(kept).collect(), "new", retention, Timestamp::UNIX_EPOCH);
-        assert_eq!(chosen, expect.iter().map(kept).collect::<Vec<_>>(), "{task:?}");
+        let chosen = task.select(all.iter().map(snapshot).collect(), "new", retention, Timestamp::UNIX_EPOCH);
+        assert_eq!(chosen, expected.iter().map(snapshot).collect::<Vec<_>>(), "{task:?}");
     }
 
     #[test]
-    fn only_the_clusters_own_are_too_many() {
-        check(&Task::List, &[("old", 1), ("old", 2), ("new", 7), ("new", 8), ("new", 9)]);
-        check(&Task::Prune(None), &[("new", 7)]);
-        check(&Task::Prune(NonZeroUsize::new(1)), &[("new", 7), ("new", 8)]);
+    fn prune_selects_only_snapshots_of_this_cluster() {
+        check(&SnapshotTask::List, &[("old", 1), ("old", 2), ("new", 7), ("new", 8), ("new", 9)]);
+        check(&SnapshotTask::Prune(None), &[("new", 7)]);
+        check(&SnapshotTask::Prune(NonZeroUsize::new(1)), &[("new", 7), ("new", 8)]);
         let older = SnapshotName::new(Timestamp::from_second(1_900_000_002).unwrap(), 2, "m1");
-        check(&Task::Delete(older), &[("old", 2)]);
+        check(&SnapshotTask::Delete(older), &[("old", 2)]);
     }
 }

@@ -1,91 +1,97 @@
-//! When a master takes its next snapshot.
+//! Decides when a master takes its next snapshot.
 //!
-//! For each time of the schedule that has come there must be a snapshot that was taken since. So what was missed, because the master was
-//! down or failed, is made good once. Masters have the same schedule and take turns: each begins a while after the one before.
+//! Once a scheduled time has passed, there must be a snapshot taken at or after it. Runs that were missed because the
+//! master was down or failed are therefore caught up with a single snapshot. Masters share the schedule but are
+//! staggered: each starts some time after the previous one.
 
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-use xebec_api::cron::Schedule;
+use xebec_model::workloads::cron::Schedule;
 
-/// How long after one master the next one begins; less where the schedule leaves less time. Also how long a master that has started
-/// leaves the machine to what is more urgent.
-const APART: SignedDuration = SignedDuration::from_mins(5);
-/// After a failure; then twice as long each time.
-const FIRST_PAUSE: Duration = Duration::from_secs(60);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
+/// Delay between consecutive masters, reduced if the schedule leaves less time. Also the delay after a master starts,
+/// which leaves the machine to more urgent work.
+const STAGGER: SignedDuration = SignedDuration::from_mins(5);
+/// Backoff after the first failure. It doubles with each further failure.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(60);
+const MAX_BACKOFF: Duration = Duration::from_secs(60 * 60);
 
-/// A master's place among those of its cluster.
+/// A master's position among the masters of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MasterRank {
-    /// From 0.
-    pub(super) place: usize,
-    /// How many there are, 1 at least.
-    pub(super) of: usize,
+    /// Zero-based.
+    pub(super) index: usize,
+    /// Number of masters, at least 1.
+    pub(super) count: usize,
 }
 
-/// What a master has done, and from when on it can do more.
+/// How far a master has followed the schedule, and when it may try next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Progress {
-    /// The scheduled time for which all is done.
-    served: Option<Timestamp>,
-    /// Its start, or the end of the pause after a failure.
-    ready: Timestamp,
-    /// In a row.
+pub(super) struct ScheduleProgress {
+    /// The latest scheduled time that was fully handled.
+    completed: Option<Timestamp>,
+    /// When the master started, or when the backoff after a failure ends.
+    ready_at: Timestamp,
+    /// Consecutive failures.
     failures: u32,
 }
 
-impl Progress {
-    /// Of a master that starts.
-    pub(super) fn begin(now: Timestamp) -> Progress {
-        Progress { served: None, ready: now, failures: 0 }
+impl ScheduleProgress {
+    /// The progress of a master that has just started.
+    pub(super) fn new(now: Timestamp) -> ScheduleProgress {
+        ScheduleProgress { completed: None, ready_at: now, failures: 0 }
     }
 
-    /// After it has tried to do all for a scheduled time.
-    pub(super) fn tried(self, since: Timestamp, is_done: bool, now: Timestamp) -> Progress {
+    /// Returns the progress after an attempt for the scheduled time `since`.
+    pub(super) fn after_attempt(self, since: Timestamp, is_done: bool, now: Timestamp) -> ScheduleProgress {
         if is_done {
-            return Progress { served: Some(since), failures: 0, ..self };
+            return ScheduleProgress { completed: Some(since), failures: 0, ..self };
         }
         let failures = self.failures.saturating_add(1);
-        Progress { ready: now + pause(failures), failures, ..self }
+        ScheduleProgress { ready_at: now + backoff(failures), failures, ..self }
     }
 }
 
-/// What there is to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    /// Have a snapshot that was taken at this time or later.
-    Serve(Timestamp),
-    /// Nothing before this time.
+pub(super) enum ScheduleAction {
+    /// Ensure that a snapshot taken at or after this time exists.
+    Snapshot(Timestamp),
+    /// Nothing is due before this time.
     Wait(Timestamp),
-    /// Nothing, ever.
+    /// The schedule will never be due.
     Never,
 }
 
-/// The next step at this time.
-pub(super) fn step(schedule: &Schedule, zone: &TimeZone, turn: MasterRank, progress: Progress, now: Timestamp) -> Step {
-    // From a fixed time on, so that `@every 6h` means the same times on all masters, and after a restart.
+pub(super) fn next_action(
+    schedule: &Schedule,
+    zone: &TimeZone,
+    rank: MasterRank,
+    progress: ScheduleProgress,
+    now: Timestamp,
+) -> ScheduleAction {
+    // Count from a fixed time, so that `@every 6h` means the same times on all masters and after a restart.
     let (since, _) = schedule.last(Timestamp::UNIX_EPOCH, now, zone, 1);
     let next = schedule.next(since.unwrap_or(Timestamp::UNIX_EPOCH), zone);
-    let apart = match (since, next) {
-        (Some(since), Some(next)) => APART.min(next.duration_since(since) / i32::try_from(turn.of).unwrap_or(i32::MAX)),
-        _ => APART,
-    };
-    let delay = apart * i32::try_from(turn.place).unwrap_or(i32::MAX);
-    match since.filter(|since| progress.served != Some(*since)) {
-        Some(since) => {
-            let begin = since.max(progress.ready + apart) + delay;
-            if begin <= now { Step::Serve(since) } else { Step::Wait(begin) }
+    let stagger = match (since, next) {
+        (Some(since), Some(next)) => {
+            STAGGER.min(next.duration_since(since) / i32::try_from(rank.count).unwrap_or(i32::MAX))
         }
-        None => next.map_or(Step::Never, |next| Step::Wait(next + delay)),
+        _ => STAGGER,
+    };
+    let delay = stagger * i32::try_from(rank.index).unwrap_or(i32::MAX);
+    match since.filter(|since| progress.completed != Some(*since)) {
+        Some(since) => {
+            let start_at = since.max(progress.ready_at + stagger) + delay;
+            if start_at <= now { ScheduleAction::Snapshot(since) } else { ScheduleAction::Wait(start_at) }
+        }
+        None => next.map_or(ScheduleAction::Never, |next| ScheduleAction::Wait(next + delay)),
     }
 }
 
-/// How long to wait after so many failures in a row.
-fn pause(failures: u32) -> Duration {
-    let doubled = 2u32.saturating_pow(failures.saturating_sub(1));
-    FIRST_PAUSE.saturating_mul(doubled).min(LONGEST_PAUSE)
+/// Returns the backoff after this many consecutive failures.
+fn backoff(failures: u32) -> Duration {
+    xebec_backoff::delay(INITIAL_BACKOFF, MAX_BACKOFF, failures.saturating_sub(1))
 }
 
 #[cfg(test)]
@@ -98,48 +104,57 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// Of the second of three masters.
-    fn check(schedule: &str, served: Option<&str>, ready: &str, now: &str, expect: Step) {
+    /// Checks the next action of the second of three masters.
+    fn check(schedule: &str, completed: Option<&str>, ready_at: &str, now: &str, expected: ScheduleAction) {
         let schedule = Schedule::parse(schedule).unwrap();
-        let progress = Progress { served: served.map(time), ..Progress::begin(time(ready)) };
-        let found = step(&schedule, &TimeZone::UTC, MasterRank { place: 1, of: 3 }, progress, time(now));
-        assert_eq!(found, expect, "{schedule:?} {served:?} {ready} {now}");
+        let progress = ScheduleProgress { completed: completed.map(time), ..ScheduleProgress::new(time(ready_at)) };
+        let found = next_action(&schedule, &TimeZone::UTC, MasterRank { index: 1, count: 3 }, progress, time(now));
+        assert_eq!(found, expected, "{schedule:?} {completed:?} {ready_at} {now}");
     }
 
     #[test]
-    fn masters_take_turns() {
+    fn masters_are_staggered() {
         let noon = "2030-01-31T12:00:00Z";
-        let at = |now: &str, expect| check("0 */12 * * *", Some("2030-01-31T00:00:00Z"), LONG_AGO, now, expect);
-        at("2030-01-31T11:59:59Z", Step::Wait(time("2030-01-31T12:05:00Z")));
-        at(noon, Step::Wait(time("2030-01-31T12:05:00Z")));
-        at("2030-01-31T12:05:00Z", Step::Serve(time(noon)));
-        check("0 */12 * * *", Some(noon), LONG_AGO, "2030-01-31T12:06:00Z", Step::Wait(time("2030-02-01T00:05:00Z")));
-        check("* * * * *", None, LONG_AGO, "2030-01-31T12:00:19Z", Step::Wait(time("2030-01-31T12:00:20Z")));
-        check("* * * * *", None, LONG_AGO, "2030-01-31T12:00:20Z", Step::Serve(time(noon)));
+        let at = |now: &str, expected| check("0 */12 * * *", Some("2030-01-31T00:00:00Z"), LONG_AGO, now, expected);
+        at("2030-01-31T11:59:59Z", ScheduleAction::Wait(time("2030-01-31T12:05:00Z")));
+        at(noon, ScheduleAction::Wait(time("2030-01-31T12:05:00Z")));
+        at("2030-01-31T12:05:00Z", ScheduleAction::Snapshot(time(noon)));
+        check(
+            "0 */12 * * *",
+            Some(noon),
+            LONG_AGO,
+            "2030-01-31T12:06:00Z",
+            ScheduleAction::Wait(time("2030-02-01T00:05:00Z")),
+        );
+        check("* * * * *", None, LONG_AGO, "2030-01-31T12:00:19Z", ScheduleAction::Wait(time("2030-01-31T12:00:20Z")));
+        check("* * * * *", None, LONG_AGO, "2030-01-31T12:00:20Z", ScheduleAction::Snapshot(time(noon)));
     }
 
     #[test]
-    fn what_was_missed_is_made_good_a_while_after_the_start() {
+    fn missed_run_is_caught_up_some_time_after_startup() {
         let (schedule, started) = ("0 0 * * *", "2030-01-31T12:00:00Z");
-        check(schedule, None, started, "2030-01-31T12:00:01Z", Step::Wait(time("2030-01-31T12:10:00Z")));
-        check(schedule, None, started, "2030-01-31T12:10:00Z", Step::Serve(time("2030-01-31T00:00:00Z")));
+        check(schedule, None, started, "2030-01-31T12:00:01Z", ScheduleAction::Wait(time("2030-01-31T12:10:00Z")));
+        check(schedule, None, started, "2030-01-31T12:10:00Z", ScheduleAction::Snapshot(time("2030-01-31T00:00:00Z")));
     }
 
     #[test]
-    fn a_schedule_without_a_clock_means_the_same_after_a_restart() {
+    fn interval_schedule_keeps_its_times_after_a_restart() {
         let noon = time("2030-01-31T12:00:00Z");
         for started in [LONG_AGO, "2030-01-31T11:17:00Z"] {
-            check("@every 6h", None, started, "2030-01-31T17:59:59Z", Step::Serve(noon));
+            check("@every 6h", None, started, "2030-01-31T17:59:59Z", ScheduleAction::Snapshot(noon));
         }
-        check("0 0 31 2 *", None, LONG_AGO, "2030-01-31T12:00:00Z", Step::Never);
+        check("0 0 31 2 *", None, LONG_AGO, "2030-01-31T12:00:00Z", ScheduleAction::Never);
     }
 
     #[test]
-    fn failures_are_repeated_ever_later() {
-        assert_eq!([1, 2, 3, 7, 99].map(|failures| pause(failures).as_secs()), [60, 120, 240, 3600, 3600]);
+    fn failures_are_retried_with_exponential_backoff() {
+        assert_eq!([1, 2, 3, 7, 99].map(|failures| backoff(failures).as_secs()), [60, 120, 240, 3600, 3600]);
         let noon = time("2030-01-31T12:00:00Z");
-        let failed = Progress::begin(noon).tried(noon, false, noon).tried(noon, false, noon);
-        assert_eq!(failed, Progress { served: None, ready: time("2030-01-31T12:02:00Z"), failures: 2 });
-        assert_eq!(failed.tried(noon, true, noon), Progress { served: Some(noon), failures: 0, ..failed });
+        let failed = ScheduleProgress::new(noon).after_attempt(noon, false, noon).after_attempt(noon, false, noon);
+        assert_eq!(failed, ScheduleProgress { completed: None, ready_at: time("2030-01-31T12:02:00Z"), failures: 2 });
+        assert_eq!(
+            failed.after_attempt(noon, true, noon),
+            ScheduleProgress { completed: Some(noon), failures: 0, ..failed }
+        );
     }
 }

@@ -1,14 +1,14 @@
-//! Who acts on each kind, so that none is served that is only kept.
+//! Lists the component that acts on each kind, to ensure that no served kind is merely stored.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use super::operations::Operations;
 
-/// Who, and on the objects of which resources.
+/// Each component, with the resources that it acts on.
 const ACTORS: [(&str, &str); 9] = [
     (
-        "masters, as they answer requests",
+        "masters, while serving requests",
         "apiservices bindings componentstatuses customresourcedefinitions flowschemas limitranges \
          localsubjectaccessreviews mutatingadmissionpolicies mutatingadmissionpolicybindings mutatingwebhookconfigurations \
          prioritylevelconfigurations resourcequotas rolebindings roles clusterrolebindings clusterroles \
@@ -26,26 +26,30 @@ const ACTORS: [(&str, &str); 9] = [
         "nodes",
         "clustertrustbundles configmaps csidrivers endpointslices networkpolicies nodes pods runtimeclasses secrets services",
     ),
-    ("the [proxy for Ingresses](ingress.md)", "ingressclasses ingresses"),
-    ("[storage drivers](storage.md#storage-drivers) and their sidecars", "volumeattachments volumeattributesclasses"),
-    ("nodes and [signers](storage.md#certificates-of-pods)", "podcertificaterequests"),
-    ("clients, to elect their leaders", "leases"),
-    ("whoever reads them, as in Kubernetes", "events podtemplates"),
+    ("the [ingress controller](guides/ingress.md)", "ingressclasses ingresses"),
+    ("[CSI drivers](guides/storage.md#csi-drivers) and their sidecars", "volumeattachments volumeattributesclasses"),
+    ("nodes and [signers](guides/storage.md#projected-certificates)", "podcertificaterequests"),
+    ("clients, for leader election", "leases"),
+    ("any client that reads them, as in Kubernetes", "events podtemplates"),
 ];
 
-/// The section of the page. A resource that is served and has nobody fails the test.
+/// Renders this section of the page. Fails the test if no component acts on a served resource.
 pub(super) fn actors(served: &Operations) -> String {
     let served = served.iter().filter(|operation| !operation.version.is_empty());
     let served: BTreeSet<&str> = served.filter_map(|operation| operation.resource.split('/').next()).collect();
-    let named: BTreeSet<&str> = ACTORS.iter().flat_map(|(_, resources)| resources.split(' ')).collect();
-    assert_eq!(served.symmetric_difference(&named).collect::<Vec<_>>(), [""; 0].each_ref(), "who acts on these?");
-    let mut text =
-        "\n## Who acts on each kind\n\nFields that nothing acts on are [refused or warned of](features.md).\n\n\
-                    | who | on |\n| --- | --- |\n"
-            .to_owned();
+    let listed: BTreeSet<&str> = ACTORS.iter().flat_map(|(_, resources)| resources.split(' ')).collect();
+    assert_eq!(
+        served.symmetric_difference(&listed).collect::<Vec<_>>(),
+        [""; 0].each_ref(),
+        "these resources are either served or listed in ACTORS, but not both"
+    );
+    let mut text = "\n## Components that act on each kind\n\nUnsupported fields are [rejected or produce a \
+         warning](differences/kubernetes.md#not-supported).\n\n| component | resources |\n| --- | --- |\n"
+        .to_owned();
     for (actor, resources) in ACTORS {
         let resources: BTreeSet<&str> = resources.split(' ').collect();
-        writeln!(text, "| {actor} | {} |", Vec::from_iter(resources).join(", ")).expect("a string takes all");
+        writeln!(text, "| {actor} | {} |", Vec::from_iter(resources).join(", "))
+            .expect("writing to a String cannot fail");
     }
     text
 }

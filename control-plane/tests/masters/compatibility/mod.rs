@@ -1,8 +1,10 @@
-//! `docs/kubernetes-compatibility.md`: every operation of Kubernetes' API, and whether it works here. Nothing is said to work that no test does.
+//! Generates `docs/kubernetes-compatibility.md`, which lists every operation of the Kubernetes API and whether it works
+//! here. An operation counts as working only if a test exercises it.
 //!
-//! Four lists come together: what Kubernetes has (`docs/compatibility/upstream.tsv`), what a master says in discovery, what the contract does
-//! (`contract.tsv`, read off that master's audit log), and what clients do on a whole cluster (`clients.tsv`, which
-//! `integration-tests` holds to the audit logs there). `cargo xtask compatibility` writes all of them and the page.
+//! Four lists are combined: the operations of Kubernetes (`docs/compatibility/upstream.tsv`), those in a master's
+//! discovery, those that the contract tests use (`contract.tsv`, read from that master's audit log), and those that
+//! clients use on a full cluster (`clients.tsv`, which `integration-tests` checks against its audit logs).
+//! `cargo xtask compatibility` regenerates the lists and the page.
 
 mod actors;
 mod operations;
@@ -11,29 +13,29 @@ mod page;
 use std::path::Path;
 
 use expect_test::expect_file;
-use serde_json::Value;
-use xebec_api::kinds;
-
-use crate::contract::faces::Rest;
-use crate::support::eventually;
 use operations::{Operation, Operations};
+use serde_json::Value;
+use xebec_kinds::kinds;
+
+use crate::contract::clients::Rest;
+use crate::support::eventually;
 
 const DISCOVERY: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
-/// Asked for last, so that all is in the audit log when this is.
-const LAST: &str = "/api/v1/namespaces?limit=1&labelSelector=the.last%3Drequest";
+/// The final request. Once it is in the audit log, so are all others.
+const LAST_REQUEST: &str = "/api/v1/namespaces?limit=1&labelSelector=the.last%3Drequest";
 
-/// Holds the contract's list and the page to what a master has done and says of itself.
+/// Checks `contract.tsv` and the page against a master's audit log and discovery.
 pub(crate) async fn check(rest: &Rest, audit: &Path) {
     let served = served(rest).await;
-    assert_eq!(rest.get(LAST).await.code, 200);
-    let log = async || std::fs::read_to_string(audit).ok().filter(|log| log.contains(LAST));
+    assert_eq!(rest.get(LAST_REQUEST).await.code, 200);
+    let log = async || std::fs::read_to_string(audit).ok().filter(|log| log.contains(LAST_REQUEST));
     let log = eventually("the audit log is complete", log).await;
-    let done: Operations = operations::of_audit(&log).intersection(&served).cloned().collect();
-    expect_file!["../../../../docs/compatibility/contract.tsv"].assert_eq(&operations::text(&done));
+    let exercised: Operations = operations::from_audit_log(&log).intersection(&served).cloned().collect();
+    expect_file!["../../../../docs/compatibility/contract.tsv"].assert_eq(&operations::text(&exercised));
 
     let upstream = operations::parse(&read("upstream.tsv"));
-    let clients = operations::of_clients(&read("clients.tsv"));
-    let page = page::page(&page::Facts { upstream, served, done, clients });
+    let clients = operations::parse_by_client(&read("clients.tsv"));
+    let page = page::page(&page::Coverage { upstream, served, exercised, clients });
     expect_file!["../../../../docs/kubernetes-compatibility.md"].assert_eq(&page);
 }
 
@@ -42,7 +44,7 @@ fn read(name: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// What discovery offers of the kinds that every cluster has.
+/// Returns the operations that discovery lists for the built-in kinds.
 async fn served(rest: &Rest) -> Operations {
     let mut served = Operations::new();
     for root in ["/api", "/apis"] {
@@ -50,14 +52,14 @@ async fn served(rest: &Rest) -> Operations {
         for group in document["items"].as_array().unwrap() {
             let name = group["metadata"]["name"].as_str().unwrap_or_default();
             for version in group["versions"].as_array().unwrap() {
-                of_version(name, version, &mut served);
+                add_version(name, version, &mut served);
             }
         }
     }
     served
 }
 
-fn of_version(group: &str, version: &Value, served: &mut Operations) {
+fn add_version(group: &str, version: &Value, served: &mut Operations) {
     let number = version["version"].as_str().unwrap();
     let api_version = if group.is_empty() { number.to_owned() } else { format!("{group}/{number}") };
     for resource in version["resources"].as_array().unwrap() {
@@ -70,8 +72,8 @@ fn of_version(group: &str, version: &Value, served: &mut Operations) {
             served.extend(verbs.map(|verb| Operation::new(&api_version, &resource, verb)));
         };
         add(plural.to_owned(), &resource["verbs"]);
-        for part in resource["subresources"].as_array().unwrap_or(&Vec::new()) {
-            add(format!("{plural}/{}", part["subresource"].as_str().unwrap()), &part["verbs"]);
+        for subresource in resource["subresources"].as_array().unwrap_or(&Vec::new()) {
+            add(format!("{plural}/{}", subresource["subresource"].as_str().unwrap()), &subresource["verbs"]);
         }
     }
 }

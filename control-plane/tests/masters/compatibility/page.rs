@@ -1,4 +1,4 @@
-//! The page, from what is known.
+//! Renders the compatibility page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -8,7 +8,7 @@ use super::operations::{Operation, Operations};
 
 const VERBS: [&str; 8] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
 
-/// What the clients of the scenarios are called, and are.
+/// The key and display name of each client that the scenarios use.
 const CLIENTS: [(&str, &str); 7] = [
     ("kubectl-1-28", "kubectl 1.28"),
     ("kubectl-1-31", "kubectl 1.31"),
@@ -19,33 +19,32 @@ const CLIENTS: [(&str, &str); 7] = [
     ("python", "Python"),
 ];
 
-/// What tests have installed, and what not.
-const PROGRAMS: &str = "
-## Published programs
+/// The section on third-party software that was and was not tested.
+const THIRD_PARTY_SECTION: &str = "\n\
+     ## Third-party software\n\n\
+     Tests install [commonly deployed software](internals/testing.md#third-party-software), such as cert-manager and Flux, \
+     and check that it works.\n\
+     metrics-server needs `--kubelet-insecure-tls`, [as with kubelets](guides/monitoring.md#resource-metrics) that have \
+     self-signed certificates. Not tested:\n\n\
+     - the CSI drivers csi-driver-host-path, csi-driver-nfs and csi-driver-smb: the Go module proxy did not \
+     serve their modules. The Secrets Store\n  driver is tested, and so are the sidecars of the others, with a \
+     test driver;\n\
+     - Argo CD: Flux is tested instead, along with a test client that watches everything;\n\
+     - database operators such as those for PostgreSQL, and the Istio and Linkerd proxies, whose images need \
+     more than Go to build. A test\n  operator and a sidecar injector are used instead.\n";
 
-Tests install [what people deploy](testing.md#published-programs), such as cert-manager and Flux, and see whether it works.
-metrics-server needs `--kubelet-insecure-tls`, [as with kubelets](monitoring.md#kubectl-top) whose certificates nobody has signed. Not tried:
-
-- the storage drivers csi-driver-host-path, csi-driver-nfs and csi-driver-smb: Go's module proxy refused their modules. The Secrets Store
-  driver is tried, and the sidecars of the others with a driver of our own;
-- Argo CD: Flux is tried in its place, and a program of our own that watches everything;
-- the operators of databases such as PostgreSQL, and the proxies of Istio and Linkerd, whose images need more than Go to be built. An
-  operator of our own and an injector stand for them.
-";
-
-/// What comes together on the page.
-pub(super) struct Facts {
-    /// What Kubernetes has.
+/// The inputs of the page.
+pub(super) struct Coverage {
+    /// The operations of Kubernetes.
     pub(super) upstream: Operations,
-    /// What masters say that they have.
+    /// The operations in the masters' discovery.
     pub(super) served: Operations,
-    /// What the contract does.
-    pub(super) done: Operations,
-    /// What clients do.
+    /// The operations that the contract tests use.
+    pub(super) exercised: Operations,
+    /// The operations that each client uses.
     pub(super) clients: BTreeMap<String, Operations>,
 }
 
-/// How an operation stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Support {
     Works,
@@ -53,10 +52,11 @@ enum Support {
     NotServed,
 }
 
-impl Facts {
+impl Coverage {
     fn support(&self, operation: &Operation) -> Option<Support> {
-        let is_done = self.done.contains(operation) || self.clients.values().any(|done| done.contains(operation));
-        match (self.served.contains(operation), is_done) {
+        let is_exercised =
+            self.exercised.contains(operation) || self.clients.values().any(|exercised| exercised.contains(operation));
+        match (self.served.contains(operation), is_exercised) {
             (true, true) => Some(Support::Works),
             (true, false) => Some(Support::Untested),
             (false, _) => self.upstream.contains(operation).then_some(Support::NotServed),
@@ -64,8 +64,8 @@ impl Facts {
     }
 
     fn all(&self) -> impl Iterator<Item = &Operation> {
-        let counts = |operation: &&Operation| is_stable(&operation.version) || self.served.contains(*operation);
-        self.upstream.union(&self.served).filter(counts)
+        let is_listed = |operation: &&Operation| is_stable(&operation.version) || self.served.contains(*operation);
+        self.upstream.union(&self.served).filter(is_listed)
     }
 
     fn count(&self, support: Support) -> usize {
@@ -79,93 +79,92 @@ fn is_stable(version: &str) -> bool {
     !number.contains("alpha") && !number.contains("beta")
 }
 
-/// All of it.
-pub(super) fn page(facts: &Facts) -> String {
-    let mut page = head(facts);
-    // Core has no group and comes first.
+pub(super) fn page(coverage: &Coverage) -> String {
+    let mut page = head(coverage);
+    // The core API has no group and comes first.
     let versions: BTreeSet<(bool, &str)> =
-        facts.all().map(|operation| (operation.version.contains('/'), operation.version.as_str())).collect();
+        coverage.all().map(|operation| (operation.version.contains('/'), operation.version.as_str())).collect();
     for (_, version) in versions {
-        page.push_str(&table(facts, version));
+        page.push_str(&table(coverage, version));
     }
-    page.push_str(&actors(&facts.served));
-    page.push_str(&documents(facts));
-    page.push_str(&unstable(facts));
-    page.push_str(PROGRAMS);
+    page.push_str(&actors(&coverage.served));
+    page.push_str(&documents(coverage));
+    page.push_str(&unstable(coverage));
+    page.push_str(THIRD_PARTY_SECTION);
     page
 }
 
-fn head(facts: &Facts) -> String {
+fn head(coverage: &Coverage) -> String {
     let [works, untested, missing] =
-        [Support::Works, Support::Untested, Support::NotServed].map(|support| facts.count(support));
+        [Support::Works, Support::Untested, Support::NotServed].map(|support| coverage.count(support));
     format!(
-        "# Kubernetes compatibility
-
-Written by `cargo xtask compatibility`; a test holds it to what is so, so do not edit it. It compares the stable API of Kubernetes 1.35 with
-what a master serves, be it stable or beta, and with what tests have asked for and got, as the masters' audit logs have it: the contract
-(`cargo test -p xebec-control-plane --test masters contract`) and other people's clients on a whole cluster
-([testing](testing.md#clients)). The lists are in `docs/compatibility/`.
-
-An operation is a verb on a resource or subresource. **{works}** work, {untested} are served and no test uses them, {missing} are not served.
-
-- *yes*: a test asks for it and gets it.
-- *untested*: served, but neither of these two asks for it.
-- *no*: Kubernetes has it, Xebec does not.
-"
+        "# Kubernetes compatibility\n\n\
+         This page is generated by `cargo xtask compatibility` and checked by a test; do not edit it. It \
+         compares the stable API of Kubernetes 1.35 with\n\
+         the stable and beta APIs that a master serves, and with the successful requests in the masters' audit \
+         logs from two test suites: the contract tests\n\
+         (`cargo test -p xebec-control-plane --test masters contract`) and third-party clients on a full \
+         cluster\n\
+         ([testing](internals/testing.md#clients)). The lists are in `docs/compatibility/`.\n\n\
+         An operation is a verb on a resource or subresource. **{works}** operations are tested, {untested} are served but \
+         untested, and {missing} are not served.\n\n\
+         - *yes*: a test uses it successfully.\n\
+         - *untested*: served, but neither test suite uses it.\n\
+         - *no*: Kubernetes has it, Xebec does not.\n"
     )
 }
 
-fn table(facts: &Facts, version: &str) -> String {
+fn table(coverage: &Coverage, version: &str) -> String {
     let mut table =
         format!("\n## {version}\n\n| | {} | clients |\n|{}\n", VERBS.join(" | "), " --- |".repeat(VERBS.len() + 2));
-    let of_version = || facts.all().filter(|operation| operation.version == version);
-    let resources: BTreeSet<&str> = of_version().map(|operation| operation.resource.as_str()).collect();
+    let version_operations = || coverage.all().filter(|operation| operation.version == version);
+    let resources: BTreeSet<&str> = version_operations().map(|operation| operation.resource.as_str()).collect();
     for resource in resources {
-        let cells = VERBS.map(|verb| match facts.support(&Operation::new(version, resource, verb)) {
+        let cells = VERBS.map(|verb| match coverage.support(&Operation::new(version, resource, verb)) {
             Some(Support::Works) => "yes",
             Some(Support::Untested) => "untested",
             Some(Support::NotServed) => "**no**",
             None => "",
         });
-        let clients = clients(facts, |done| done.version == version && done.resource == resource);
-        writeln!(table, "| {resource} | {} | {clients} |", cells.join(" | ")).expect("a string takes all");
+        let clients = clients(coverage, |exercised| exercised.version == version && exercised.resource == resource);
+        writeln!(table, "| {resource} | {} | {clients} |", cells.join(" | ")).expect("writing to a String cannot fail");
     }
     table
 }
 
-/// Those that have done what is looked for.
-fn clients(facts: &Facts, looked_for: impl Fn(&Operation) -> bool) -> String {
-    let has_done = |client: &str| facts.clients.get(client).is_some_and(|done| done.iter().any(&looked_for));
-    let names: Vec<&str> = CLIENTS.into_iter().filter(|(key, _)| has_done(key)).map(|(_, name)| name).collect();
+/// Returns the names of the clients that used an operation matching `matches`.
+fn clients(coverage: &Coverage, matches: impl Fn(&Operation) -> bool) -> String {
+    let has_used = |client: &str| coverage.clients.get(client).is_some_and(|exercised| exercised.iter().any(&matches));
+    let names: Vec<&str> = CLIENTS.into_iter().filter(|(key, _)| has_used(key)).map(|(_, name)| name).collect();
     names.join(", ")
 }
 
-fn documents(facts: &Facts) -> String {
+fn documents(coverage: &Coverage) -> String {
     let mut text = "\n## Discovery, OpenAPI and other documents\n\n| path | clients |\n| --- | --- |\n".to_owned();
-    let paths: BTreeSet<&str> = facts
+    let paths: BTreeSet<&str> = coverage
         .clients
         .values()
         .flatten()
-        .filter(|done| done.version.is_empty())
-        .map(|done| done.resource.as_str())
+        .filter(|exercised| exercised.version.is_empty())
+        .map(|exercised| exercised.resource.as_str())
         .collect();
     for path in paths {
-        let clients = clients(facts, |done| done.version.is_empty() && done.resource == path);
-        writeln!(text, "| `{path}` | {clients} |").expect("a string takes all");
+        let clients = clients(coverage, |exercised| exercised.version.is_empty() && exercised.resource == path);
+        writeln!(text, "| `{path}` | {clients} |").expect("writing to a String cannot fail");
     }
     text
 }
 
-fn unstable(facts: &Facts) -> String {
+fn unstable(coverage: &Coverage) -> String {
     let mut kinds: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for operation in facts.upstream.difference(&facts.served).filter(|operation| !is_stable(&operation.version)) {
+    for operation in coverage.upstream.difference(&coverage.served).filter(|operation| !is_stable(&operation.version)) {
         let resource = operation.resource.split('/').next().unwrap_or_default();
         kinds.entry(&operation.version).or_default().insert(resource);
     }
     let mut text = "\n## Alpha and beta versions that are not served\n\n".to_owned();
     for (version, resources) in kinds {
         let resources: Vec<&str> = resources.into_iter().collect();
-        writeln!(text, "- {version}: {}", resources.join(", ")).expect("a string takes all");
+        writeln!(text, "- {version}: {}", resources.join(", ")).expect("writing to a String cannot fail");
     }
     text
 }

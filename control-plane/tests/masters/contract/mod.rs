@@ -1,14 +1,13 @@
-//! The contract of the API, case by case, on a real master: each case is a request and what must come of it, and is played over both
-//! faces, REST and gRPC, each in a namespace of its own.
+//! API contract tests against a real master. Each case is a request with its expected response, and runs over both REST
+//! and gRPC, each in its own namespace.
 //!
-//! A table is a function that returns cases in the order in which they are played; a later case may build on an earlier one. What only one
-//! face can say (headers, encodings, discovery) is in `encodings`, what takes time in `watches`; `lifecycle` takes an object of each kind the
-//! whole way, and `proxies` needs a node. What wants to hurt is in `floods`.
+//! A table is a function that returns cases in execution order; a later case may depend on an earlier one. REST-only
+//! behaviour (headers, encodings, discovery) is tested in `encodings` and watches in `watches`; `lifecycle` takes an
+//! object of each kind from creation to deletion, and `proxies` needs a node. Abusive requests are tested in `floods`.
 
 mod apply;
-mod ask;
+pub(crate) mod clients;
 mod encodings;
-pub(crate) mod faces;
 mod kinds;
 mod lifecycle;
 mod lists;
@@ -17,6 +16,7 @@ mod patches;
 mod peer;
 mod policies;
 mod proxies;
+mod request;
 pub(crate) mod watches;
 mod writes;
 
@@ -25,86 +25,87 @@ use xebec_control_plane::server::Master;
 
 use crate::compatibility;
 use crate::support::*;
-use ask::{Case, NAMESPACES, create};
-use faces::{Face, Grpc, Rest};
+use clients::{ApiClient, Grpc, Rest};
+use request::{Case, NAMESPACES, create};
 
-/// A table with its name.
-type Table = (&'static str, fn() -> Vec<Case>);
+/// A named list of cases.
+type CaseTable = (&'static str, fn() -> Vec<Case>);
 
-const TABLES: [Table; 16] = [
+const TABLES: [CaseTable; 16] = [
     ("objects", objects::cases),
-    ("refusals", objects::refusals),
+    ("refusals", objects::rejections),
     ("updates", writes::updates),
-    ("patches", patches::plain),
+    ("patches", patches::merge_and_json),
     ("strategic merge patches", patches::strategic),
-    ("applied values", apply::values),
-    ("applied with force", apply::forced),
-    ("applied lists", apply::lists),
-    ("applied parts", apply::parts),
-    ("applied on the client's side first", apply::from_the_client),
+    ("server-side apply of map values", apply::values),
+    ("server-side apply with force", apply::forced),
+    ("server-side apply of lists", apply::lists),
+    ("server-side apply of subresources", apply::subresources),
+    ("migration from client-side apply", apply::from_client_side_apply),
     ("deletes", writes::deletes),
     ("lists", lists::cases),
-    ("list refusals", lists::refusals),
-    ("deletes of many", lists::deletes),
+    ("rejected lists", lists::rejections),
+    ("delete collection", lists::deletes),
     ("every kind", kinds::cases),
     ("policies", policies::cases),
 ];
 
-/// One face in one namespace.
-struct Player {
-    face: Face,
+/// Runs cases over one protocol in one namespace.
+struct CaseRunner {
+    client: ApiClient,
     namespace: &'static str,
-    played: usize,
+    count: usize,
     failures: Vec<String>,
 }
 
-impl Player {
-    fn new(face: Face, namespace: &'static str) -> Player {
-        Player { face, namespace, played: 0, failures: Vec::new() }
+impl CaseRunner {
+    fn new(client: ApiClient, namespace: &'static str) -> CaseRunner {
+        CaseRunner { client, namespace, count: 0, failures: Vec::new() }
     }
 
-    async fn play_all(&mut self, table: &str, cases: &[Case]) {
+    async fn run_all(&mut self, table: &str, cases: &[Case]) {
         for case in cases {
-            self.play(table, case).await;
+            self.run(table, case).await;
         }
     }
 
-    async fn play(&mut self, table: &str, case: &Case) {
-        let ask = case.ask.in_namespace(self.namespace);
-        let Some(answer) = self.face.ask(&ask, self.namespace).await else { return };
-        self.played += 1;
-        if let Some(wrong) = case.judge(&answer, self.namespace) {
-            self.failures.push(format!("{table}, {}: {:?}\n    {wrong}", self.namespace, case.ask));
+    async fn run(&mut self, table: &str, case: &Case) {
+        let request = case.request.in_namespace(self.namespace);
+        let Some(response) = self.client.request(&request, self.namespace).await else { return };
+        self.count += 1;
+        if let Some(mismatch) = case.check(&response, self.namespace) {
+            self.failures.push(format!("{table}, {}: {:?}\n    {mismatch}", self.namespace, case.request));
         }
     }
 }
 
-/// The fewest cases that there are to be: that a table was forgotten must not go unnoticed.
-const AT_LEAST: usize = 300;
+/// Minimum number of cases, so that an omitted table fails the test.
+const MIN_CASES: usize = 300;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_contract_holds_over_both_faces() {
+async fn api_contract_holds_over_rest_and_grpc() {
     let dir = tempfile::tempdir().unwrap();
-    let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let master = Master::start(init_config(dir.path(), "m1")).await.unwrap();
     ready(&master).await;
     let rest = Rest::new(&master).await;
     let grpc = Grpc::new(&master).await;
-    let mut players = [Player::new(Face::Rest(rest.clone()), "by-rest"), Player::new(Face::Grpc(grpc), "by-grpc")];
-    for player in &mut players {
-        let namespace = create(NAMESPACES, json!({"metadata": {"name": "{ns}"}})).works();
-        player.play("namespace", &namespace).await;
+    let mut runners =
+        [CaseRunner::new(ApiClient::Rest(rest.clone()), "by-rest"), CaseRunner::new(ApiClient::Grpc(grpc), "by-grpc")];
+    for runner in &mut runners {
+        let namespace = create(NAMESPACES, json!({"metadata": {"name": "{ns}"}})).succeeds();
+        runner.run("namespace", &namespace).await;
         for (name, cases) in TABLES {
-            player.play_all(name, &cases()).await;
+            runner.run_all(name, &cases()).await;
         }
     }
-    let mut played: usize = players.iter().map(|player| player.played).sum();
-    let failures: Vec<String> = players.into_iter().flat_map(|player| player.failures).collect();
-    played += encodings::play(&rest).await;
-    played += lifecycle::play(&rest).await;
-    played += proxies::play(&master, &rest).await;
-    println!("{played} cases played");
+    let mut count: usize = runners.iter().map(|runner| runner.count).sum();
+    let failures: Vec<String> = runners.into_iter().flat_map(|runner| runner.failures).collect();
+    count += encodings::run(&rest).await;
+    count += lifecycle::run(&rest).await;
+    count += proxies::run(&master, &rest).await;
+    println!("{count} cases run");
     assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
-    assert!(played >= AT_LEAST, "only {played} cases");
+    assert!(count >= MIN_CASES, "only {count} cases");
     compatibility::check(&rest, &dir.path().join("audit/audit.log")).await;
     master.shutdown().await;
 }

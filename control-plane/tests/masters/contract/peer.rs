@@ -1,7 +1,9 @@
-//! The contract's cases and an object of each kind, played on a master and on a kube-apiserver, answer by answer: where the two differ.
+//! Sends the contract cases and an object of each kind to both a master and a kube-apiserver, and reports where the
+//! responses differ.
 //!
-//! `cargo xtask compatibility --peer` builds kube-apiserver, starts it and plays this. What differs from run to run or from cluster to
-//! cluster is left out; what is left is written to `target/differences.md`, and is for people to judge: some of it is meant.
+//! `cargo xtask compatibility --peer` builds and starts kube-apiserver and runs this test. Fields that vary between
+//! runs or clusters are ignored. The remaining differences are written to `target/differences.md` for manual review;
+//! some are intentional.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -11,130 +13,136 @@ use serde_json::{Map, Value, json};
 use xebec_control_plane::server::Master;
 use xebec_proto::tls::{ClientIdentity, client_config};
 
-use super::ask::{Answer, Ask, NAMESPACES, Verb, create, delete, get, update};
-use super::faces::Rest;
+use super::clients::Rest;
+use super::request::{ApiRequest, ApiResponse, NAMESPACES, Verb, create, delete, get, update};
 use super::{TABLES, lifecycle};
 use crate::support::*;
 
 const NAMESPACE: &str = "by-both";
-/// Which file says where the peer is and who we are to it.
-const PEER: &str = "XEBEC_PEER";
+/// The environment variable that holds the path of the kube-apiserver's kubeconfig.
+const PEER_KUBECONFIG_ENV: &str = "XEBEC_PEER";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by `cargo xtask compatibility --peer`, which starts a kube-apiserver"]
-async fn what_kube_apiserver_answers_otherwise() {
+async fn report_differences_from_kube_apiserver() {
     let dir = tempfile::tempdir().unwrap();
-    let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+    let master = Master::start(init_config(dir.path(), "m1")).await.unwrap();
     ready(&master).await;
-    let peer = std::env::var(PEER).unwrap_or_else(|_| panic!("{PEER} names a kubeconfig"));
-    let mut pair = Pair {
-        ours: Rest::new(&master).await,
-        theirs: of_kubeconfig(Path::new(&peer)).await,
-        played: 0,
+    let peer = std::env::var(PEER_KUBECONFIG_ENV)
+        .unwrap_or_else(|_| panic!("{PEER_KUBECONFIG_ENV} must be set to the path of a kubeconfig"));
+    let mut pair = ServerPair {
+        xebec: Rest::new(&master).await,
+        upstream: client_from_kubeconfig(Path::new(&peer)).await,
+        count: 0,
         report: String::new(),
     };
     pair.set_up().await;
     for (name, cases) in TABLES {
         writeln!(pair.report, "\n## {name}\n").unwrap();
         for case in cases() {
-            pair.play(&case.ask).await;
+            pair.compare_responses(&case.request).await;
         }
     }
     writeln!(pair.report, "\n## an object of each kind\n").unwrap();
     for (kind, object) in lifecycle::objects() {
-        pair.life(kind, object).await;
+        pair.compare_lifecycle(kind, object).await;
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/differences.md");
     std::fs::write(&path, &pair.report).unwrap();
-    println!("{} requests played; differences in {}", pair.played, path.display());
-    assert!(pair.played > 500, "only {} requests", pair.played);
+    println!("{} requests sent; differences in {}", pair.count, path.display());
+    assert!(pair.count > 500, "only {} requests", pair.count);
     master.shutdown().await;
 }
 
-async fn of_kubeconfig(path: &Path) -> Rest {
+async fn client_from_kubeconfig(path: &Path) -> Rest {
     let text = std::fs::read_to_string(path).unwrap();
-    let data = |key: &str| inline(&text, key);
+    let data = |key: &str| inline_data(&text, key);
     let identity = ClientIdentity::from_pem(&data("client-certificate-data:"), &data("client-key-data:")).unwrap();
     let mut tls = client_config(&data("certificate-authority-data:"), Some(identity)).unwrap();
     Arc::make_mut(&mut tls).alpn_protocols = vec![b"h2".to_vec()];
     let server = text.lines().find_map(|line| line.trim().strip_prefix("server: https://")).unwrap();
-    Rest::at(server, tls).await
+    Rest::connect(server, tls).await
 }
 
-/// A master and its peer, asked the same.
-struct Pair {
-    ours: Rest,
-    theirs: Rest,
-    played: usize,
+/// A master and a kube-apiserver that receive the same requests.
+struct ServerPair {
+    xebec: Rest,
+    upstream: Rest,
+    count: usize,
     report: String,
 }
 
-impl Pair {
-    /// What a controller would do is done for the one that has none.
+impl ServerPair {
+    /// Creates the namespace, and the default ServiceAccounts on the kube-apiserver, which runs without controllers.
     async fn set_up(&mut self) {
         let namespace = create(NAMESPACES, json!({"metadata": {"name": NAMESPACE}}));
-        self.play(&namespace).await;
-        let account = super::ask::core("serviceaccounts");
+        self.compare_responses(&namespace).await;
+        let account = super::request::core("serviceaccounts");
         for namespace in [NAMESPACE, "default"] {
             let account = create(account, json!({"metadata": {"name": "default"}})).namespace(namespace);
-            self.theirs.ask(&account, NAMESPACE).await;
+            self.upstream.request(&account, NAMESPACE).await;
         }
     }
 
-    async fn play(&mut self, ask: &Ask) {
-        let ask = ask.in_namespace(NAMESPACE);
-        let (ours, theirs) = (self.ours.ask(&ask, NAMESPACE).await, self.theirs.ask(&ask, NAMESPACE).await);
-        self.played += 1;
-        let found = differences(ask.verb, &ours, &theirs);
+    async fn compare_responses(&mut self, request: &ApiRequest) {
+        let request = request.in_namespace(NAMESPACE);
+        let (xebec, upstream) =
+            (self.xebec.request(&request, NAMESPACE).await, self.upstream.request(&request, NAMESPACE).await);
+        self.count += 1;
+        let found = differences(request.verb, &xebec, &upstream);
         if found.is_empty() {
             return;
         }
-        writeln!(self.report, "- {}", said(&ask)).unwrap();
+        writeln!(self.report, "- {}", describe(&request)).unwrap();
         found.iter().for_each(|difference| writeln!(self.report, "  - {difference}").unwrap());
     }
 
-    /// Created, read, replaced and deleted.
-    async fn life(&mut self, kind: &'static xebec_api::Kind, object: Value) {
-        let resource = super::ask::Resource {
+    /// Creates, reads, updates and deletes the object.
+    async fn compare_lifecycle(&mut self, kind: &'static xebec_kinds::Kind, object: Value) {
+        let resource = super::request::Resource {
             group: kind.group,
             version: kind.version,
             plural: kind.plural,
             namespaced: kind.is_namespaced(),
         };
         let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-        let here = |ask: Ask| ask.namespace("default");
+        let in_default = |request: ApiRequest| request.namespace("default");
         let mut labelled = object.clone();
         labelled["metadata"]["labels"]["changed"] = json!("yes");
-        self.play(&here(create(resource, object))).await;
-        self.play(&here(get(resource, &name))).await;
-        self.play(&here(update(resource, &name, labelled))).await;
-        self.play(&here(delete(resource, &name))).await;
+        self.compare_responses(&in_default(create(resource, object))).await;
+        self.compare_responses(&in_default(get(resource, &name))).await;
+        self.compare_responses(&in_default(update(resource, &name, labelled))).await;
+        self.compare_responses(&in_default(delete(resource, &name))).await;
     }
 }
 
-fn said(ask: &Ask) -> String {
-    let body = ask.body.as_ref().map(|body| format!(" `{body}`")).unwrap_or_default();
-    let query: String = ask.query.iter().map(|(key, value)| format!(" {key}={value}")).collect();
-    let part = if ask.subresource.is_empty() { String::new() } else { format!("/{}", ask.subresource) };
-    format!("{:?} {}{part} {}{query}{body}", ask.verb, ask.resource.plural, ask.name)
+fn describe(request: &ApiRequest) -> String {
+    let body = request.body.as_ref().map(|body| format!(" `{body}`")).unwrap_or_default();
+    let query: String = request.query.iter().map(|(key, value)| format!(" {key}={value}")).collect();
+    let subresource = if request.subresource.is_empty() { String::new() } else { format!("/{}", request.subresource) };
+    format!("{:?} {}{subresource} {}{query}{body}", request.verb, request.resource.plural, request.name)
 }
 
-/// What the two answers do not share.
-fn differences(verb: Verb, ours: &Answer, theirs: &Answer) -> Vec<String> {
-    if ours.code != theirs.code {
-        let of = |answer: &Answer| format!("{} {} {}", answer.code, answer.body["reason"], answer.body["message"]);
-        return vec![format!("code: ours {}, theirs {}", of(ours), of(theirs))];
+/// Returns the differences between the two responses.
+fn differences(verb: Verb, xebec: &ApiResponse, upstream: &ApiResponse) -> Vec<String> {
+    if xebec.code != upstream.code {
+        let summary = |response: &ApiResponse| {
+            format!("{} {} {}", response.code, response.body["reason"], response.body["message"])
+        };
+        return vec![format!("code: ours {}, theirs {}", summary(xebec), summary(upstream))];
     }
     let mut found = Vec::new();
     match verb {
-        Verb::List | Verb::DeleteCollection => compare("", &envelope(&ours.body), &envelope(&theirs.body), &mut found),
-        _ => compare("", &ours.body, &theirs.body, &mut found),
+        Verb::List | Verb::DeleteCollection => {
+            compare("", &list_with_names_only(&xebec.body), &list_with_names_only(&upstream.body), &mut found)
+        }
+        _ => compare("", &xebec.body, &upstream.body, &mut found),
     }
     found
 }
 
-/// A list without its items but for their names, where they are of our own namespace.
-fn envelope(list: &Value) -> Value {
+/// Reduces a list's items to the names of those in the test namespace.
+fn list_with_names_only(list: &Value) -> Value {
     let mut list = list.clone();
     if let Some(items) = list.get_mut("items").and_then(Value::as_array_mut) {
         items.retain(|item| item["metadata"]["namespace"] == NAMESPACE);
@@ -144,7 +152,7 @@ fn envelope(list: &Value) -> Value {
     list
 }
 
-/// What is another in each cluster, or at each time.
+/// Fields that vary between clusters or runs.
 const VOLATILE: [&str; 12] = [
     "uid",
     "resourceVersion",
@@ -160,37 +168,38 @@ const VOLATILE: [&str; 12] = [
     "nodePort",
 ];
 
-fn compare(path: &str, ours: &Value, theirs: &Value, found: &mut Vec<String>) {
-    match (ours, theirs) {
-        (Value::Object(ours), Value::Object(theirs)) => members(path, ours, theirs, found),
-        (Value::Array(ours), Value::Array(theirs)) if ours.len() == theirs.len() => {
-            for (index, (ours, theirs)) in ours.iter().zip(theirs).enumerate() {
-                compare(&format!("{path}[{index}]"), ours, theirs, found);
+fn compare(path: &str, xebec: &Value, upstream: &Value, found: &mut Vec<String>) {
+    match (xebec, upstream) {
+        (Value::Object(xebec), Value::Object(upstream)) => compare_members(path, xebec, upstream, found),
+        (Value::Array(xebec), Value::Array(upstream)) if xebec.len() == upstream.len() => {
+            for (index, (xebec, upstream)) in xebec.iter().zip(upstream).enumerate() {
+                compare(&format!("{path}[{index}]"), xebec, upstream, found);
             }
         }
-        _ if ours == theirs => {}
-        _ => found.push(format!("{path}: ours {ours}, theirs {theirs}")),
+        _ if xebec == upstream => {}
+        _ => found.push(format!("{path}: ours {xebec}, theirs {upstream}")),
     }
 }
 
-fn members(path: &str, ours: &Map<String, Value>, theirs: &Map<String, Value>, found: &mut Vec<String>) {
-    for (key, own) in ours {
+fn compare_members(path: &str, xebec: &Map<String, Value>, upstream: &Map<String, Value>, found: &mut Vec<String>) {
+    for (key, xebec_value) in xebec {
         let path = format!("{path}.{key}");
-        match theirs.get(key) {
-            None => found.push(format!("{path}: only ours: {own}")),
-            Some(other) if VOLATILE.contains(&key.as_str()) && own.is_string() == other.is_string() => {}
-            Some(other) => compare(&path, own, other, found),
+        match upstream.get(key) {
+            None => found.push(format!("{path}: only ours: {xebec_value}")),
+            Some(upstream_value)
+                if VOLATILE.contains(&key.as_str()) && xebec_value.is_string() == upstream_value.is_string() => {}
+            Some(upstream_value) => compare(&path, xebec_value, upstream_value, found),
         }
     }
-    let missing = theirs.iter().filter(|(key, _)| !ours.contains_key(*key));
-    found.extend(missing.map(|(key, other)| format!("{path}.{key}: only theirs: {other}")));
+    let missing = upstream.iter().filter(|(key, _)| !xebec.contains_key(*key));
+    found.extend(missing.map(|(key, upstream_value)| format!("{path}.{key}: only theirs: {upstream_value}")));
 }
 
 #[test]
-fn only_what_is_meant_to_be_the_same_is_compared() {
-    let answer = |body: Value| Answer { code: 200, body };
-    let ours = answer(json!({"metadata": {"uid": "a", "name": "x"}, "spec": {"a": 1, "c": [1, 2]}}));
-    let theirs = answer(json!({"metadata": {"uid": "b", "name": "x"}, "spec": {"b": 1, "c": [1, 3]}}));
+fn comparison_ignores_volatile_fields() {
+    let response = |body: Value| ApiResponse { code: 200, body };
+    let xebec = response(json!({"metadata": {"uid": "a", "name": "x"}, "spec": {"a": 1, "c": [1, 2]}}));
+    let upstream = response(json!({"metadata": {"uid": "b", "name": "x"}, "spec": {"b": 1, "c": [1, 3]}}));
     let expected = [".spec.a: only ours: 1", ".spec.c[1]: ours 2, theirs 3", ".spec.b: only theirs: 1"];
-    assert_eq!(differences(Verb::Get, &ours, &theirs), expected);
+    assert_eq!(differences(Verb::Get, &xebec, &upstream), expected);
 }

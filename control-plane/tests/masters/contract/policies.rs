@@ -1,52 +1,52 @@
-//! Admission policies and rules of custom kinds: expressions that both faces are held to.
+//! Admission policies and custom resource validation rules: CEL expressions that apply to both REST and gRPC.
 
 use serde_json::{Value, json};
 
-use super::ask::*;
 use super::objects::config_map;
+use super::request::*;
 
-const fn cluster(version: &'static str, plural: &'static str) -> Resource {
+const fn admission_resource(version: &'static str, plural: &'static str) -> Resource {
     Resource { group: "admissionregistration.k8s.io", version, plural, namespaced: false }
 }
 
-const POLICIES: Resource = cluster("v1", "validatingadmissionpolicies");
-const BINDINGS: Resource = cluster("v1", "validatingadmissionpolicybindings");
-const CHANGERS: Resource = cluster("v1beta1", "mutatingadmissionpolicies");
-const CHANGER_BINDINGS: Resource = cluster("v1beta1", "mutatingadmissionpolicybindings");
+const POLICIES: Resource = admission_resource("v1", "validatingadmissionpolicies");
+const BINDINGS: Resource = admission_resource("v1", "validatingadmissionpolicybindings");
+const MUTATING_POLICIES: Resource = admission_resource("v1beta1", "mutatingadmissionpolicies");
+const MUTATING_BINDINGS: Resource = admission_resource("v1beta1", "mutatingadmissionpolicybindings");
 
-/// Policies about ConfigMaps of the face's namespace, from coming into force to being taken away.
+/// Policies for ConfigMaps in the test namespace, from taking effect to being removed.
 pub(super) fn cases() -> Vec<Case> {
     let named = |name: &str, data: Value| json!({"metadata": {"name": name}, "data": data});
     vec![
         create(POLICIES, policy("broken", json!({"validations": [{"expression": "object.data.size( > 1"}]})))
-            .refused(422, "Invalid")
+            .fails(422, "Invalid")
             .field("spec.validations[0].expression")
-            .says("compilation failed: ERROR: <input>:1:"),
-        create(CHANGERS, policy("broken", json!({"mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": "true"}}]})))
-            .refused(422, "Invalid")
+            .message_contains("compilation failed: ERROR: <input>:1:"),
+        create(MUTATING_POLICIES, policy("broken", json!({"mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": "true"}}]})))
+            .fails(422, "Invalid")
             .field("spec.mutations[0].jsonPatch.expression"),
         create(POLICIES, policy("few", json!({"validations": [{"expression": "!has(object.data) || size(object.data) < 3", "message": "too much data"}]})))
-            .works(),
-        create(CONFIG_MAPS, named("p0", json!({"a": "1", "b": "2", "c": "3"}))).works(),
-        create(BINDINGS, binding("few", json!({"validationActions": ["Deny"]}))).works(),
+            .succeeds(),
+        create(CONFIG_MAPS, named("p0", json!({"a": "1", "b": "2", "c": "3"}))).succeeds(),
+        create(BINDINGS, binding("few", json!({"validationActions": ["Deny"]}))).succeeds(),
         create(CONFIG_MAPS, named("p1", json!({"a": "1", "b": "2", "c": "3"})))
-            .refused(422, "Invalid")
-            .says("denied request: too much data"),
-        create(CONFIG_MAPS, named("p1", json!({"a": "1"}))).works(),
-        patch(MERGE, CONFIG_MAPS, "p1", json!({"data": {"b": "2", "c": "3"}})).refused(422, "Invalid").says("too much data"),
-        create(CHANGERS, policy("label", json!({"mutations": [{"patchType": "ApplyConfiguration", "applyConfiguration": {
+            .fails(422, "Invalid")
+            .message_contains("denied request: too much data"),
+        create(CONFIG_MAPS, named("p1", json!({"a": "1"}))).succeeds(),
+        patch(MERGE, CONFIG_MAPS, "p1", json!({"data": {"b": "2", "c": "3"}})).fails(422, "Invalid").message_contains("too much data"),
+        create(MUTATING_POLICIES, policy("label", json!({"mutations": [{"patchType": "ApplyConfiguration", "applyConfiguration": {
             "expression": "Object{metadata: Object.metadata{labels: Object.metadata.labels{touched: request.operation}}}"}}]})))
-            .works(),
-        create(CHANGER_BINDINGS, binding("label", json!({}))).works(),
-        create(CONFIG_MAPS, config_map("p2")).works().at("/metadata/labels/touched", "CREATE"),
-        patch(MERGE, CONFIG_MAPS, "p2", json!({"data": {"k": "w"}})).works().at("/metadata/labels/touched", "UPDATE"),
-        delete(CHANGER_BINDINGS, "{ns}-label").works(),
-        delete(BINDINGS, "{ns}-few").works(),
-        patch(MERGE, CONFIG_MAPS, "p1", json!({"data": {"b": "2", "c": "3"}})).works(),
+            .succeeds(),
+        create(MUTATING_BINDINGS, binding("label", json!({}))).succeeds(),
+        create(CONFIG_MAPS, config_map("p2")).succeeds().at("/metadata/labels/touched", "CREATE"),
+        patch(MERGE, CONFIG_MAPS, "p2", json!({"data": {"k": "w"}})).succeeds().at("/metadata/labels/touched", "UPDATE"),
+        delete(MUTATING_BINDINGS, "{ns}-label").succeeds(),
+        delete(BINDINGS, "{ns}-few").succeeds(),
+        patch(MERGE, CONFIG_MAPS, "p1", json!({"data": {"b": "2", "c": "3"}})).succeeds(),
     ]
 }
 
-/// A policy about ConfigMaps.
+/// A policy that matches ConfigMaps.
 fn policy(name: &str, spec: Value) -> Value {
     let mut spec = spec;
     spec["matchConstraints"] = json!({"resourceRules": [
@@ -55,7 +55,7 @@ fn policy(name: &str, spec: Value) -> Value {
     json!({"metadata": {"name": format!("{{ns}}-{name}")}, "spec": spec})
 }
 
-/// Puts it into force in the face's namespace.
+/// Binds the policy to the test namespace.
 fn binding(name: &str, spec: Value) -> Value {
     let mut spec = spec;
     spec["policyName"] = json!(format!("{{ns}}-{name}"));

@@ -1,5 +1,5 @@
-//! Bodies without end, nesting without end, connections that say nothing: refused or closed, and the master's memory stays within a
-//! bound.
+//! Oversized bodies and deeply nested documents are rejected, idle connections are closed, and the master's memory
+//! stays bounded.
 
 use std::time::Duration;
 
@@ -7,24 +7,24 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::victim::Victim;
-use super::{GROWTH, MIB};
-use crate::contract::faces::Rest;
+use super::{MAX_MEMORY_GROWTH, MIB};
+use crate::contract::clients::Rest;
 
-const MAPS: &str = "/api/v1/namespaces/default/configmaps";
-/// More than any body may have.
+const CONFIG_MAPS_PATH: &str = "/api/v1/namespaces/default/configmaps";
+/// A size in bytes above every request body limit.
 const TOO_LARGE: usize = 10 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_too_large_too_deep_or_too_slow_is_refused() {
+async fn oversized_deeply_nested_and_slow_requests_are_rejected() {
     let victim = Victim::start().await;
     let rest = victim.rest().await;
-    let before = victim.resident();
-    bodies(&rest).await;
-    many_at_once(&rest).await;
-    idlers(&victim).await;
-    let grown = victim.resident().saturating_sub(before);
+    let before = victim.resident_bytes();
+    check_bad_bodies(&rest).await;
+    check_concurrent_oversized_bodies(&rest).await;
+    check_bad_connections(&victim).await;
+    let grown = victim.resident_bytes().saturating_sub(before);
     eprintln!("hostile input: the master's memory grew by {} MiB", grown / MIB);
-    assert!(grown < GROWTH, "grew by {grown} bytes");
+    assert!(grown < MAX_MEMORY_GROWTH, "grew by {grown} bytes");
     assert_eq!(rest.get("/livez").await.code, 200);
     victim.stop().await;
 }
@@ -38,10 +38,10 @@ fn alias_bomb() -> String {
     bomb
 }
 
-async fn bodies(rest: &Rest) {
+async fn check_bad_bodies(rest: &Rest) {
     let operations = |count: usize| {
-        let one = r#"{"op":"add","path":"/data/k","value":"v"}"#;
-        format!("[{}]", vec![one; count].join(","))
+        let operation = r#"{"op":"add","path":"/data/k","value":"v"}"#;
+        format!("[{}]", vec![operation; count].join(","))
     };
     let cases: [(&str, &str, String, &[u16]); 9] = [
         ("POST", "application/json", " ".repeat(TOO_LARGE), &[413]),
@@ -54,22 +54,29 @@ async fn bodies(rest: &Rest) {
         ("PATCH", "application/json-patch+json", operations(10_001), &[413, 422, 400]),
         ("PATCH", "application/merge-patch+json", format!("{{\"data\":{}", "{\"a\":".repeat(50_000)), &[400]),
     ];
-    rest.send("POST", MAPS, &[("content-type", "application/json")], r#"{"metadata":{"name":"target"},"data":{}}"#)
-        .await;
+    rest.send(
+        "POST",
+        CONFIG_MAPS_PATH,
+        &[("content-type", "application/json")],
+        r#"{"metadata":{"name":"target"},"data":{}}"#,
+    )
+    .await;
     for (method, content_type, body, expect) in &cases {
-        let path = if *method == "PATCH" { format!("{MAPS}/target") } else { MAPS.to_owned() };
+        let path = if *method == "PATCH" { format!("{CONFIG_MAPS_PATH}/target") } else { CONFIG_MAPS_PATH.to_owned() };
         let reply = rest.send(method, &path, &[("content-type", content_type)], body.clone()).await;
         assert!(expect.contains(&reply.code), "{content_type} of {} bytes: {}", body.len(), reply.code);
         assert_eq!(reply.json()["kind"], "Status", "{content_type}");
     }
 }
 
-/// Bodies that are too large, from one client, all together.
-async fn many_at_once(rest: &Rest) {
+/// Sends many oversized bodies concurrently from one client.
+async fn check_concurrent_oversized_bodies(rest: &Rest) {
     let body = bytes::Bytes::from(vec![b' '; TOO_LARGE]);
     let sends = (0..32).map(|_| {
         let (rest, body) = (rest.clone(), body.clone());
-        tokio::spawn(async move { rest.send("POST", MAPS, &[("content-type", "application/json")], body).await.code })
+        tokio::spawn(async move {
+            rest.send("POST", CONFIG_MAPS_PATH, &[("content-type", "application/json")], body).await.code
+        })
     });
     for sent in sends.collect::<Vec<_>>() {
         let code = sent.await.unwrap();
@@ -77,8 +84,8 @@ async fn many_at_once(rest: &Rest) {
     }
 }
 
-/// Connections that say nothing before TLS, no TLS, or too much after it.
-async fn idlers(victim: &Victim) {
+/// Tests connections that never start TLS, that send plain text, or that send oversized headers.
+async fn check_bad_connections(victim: &Victim) {
     let address = victim.endpoint.to_string();
     let mut silent = Vec::new();
     for _ in 0..200 {
@@ -86,21 +93,21 @@ async fn idlers(victim: &Victim) {
     }
     let mut garbage = TcpStream::connect(&address).await.unwrap();
     garbage.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
-    assert!(is_closed(&mut garbage, Duration::from_secs(5)).await, "no TLS, no answer");
-    let mut long = victim.connect(&victim.admin).await.expect("a connection");
+    assert!(is_closed(&mut garbage, Duration::from_secs(5)).await, "a plain-text connection is closed");
+    let mut long = victim.connect(&victim.admin).await.unwrap();
     let head = format!("GET /livez HTTP/1.1\r\nhost: x\r\nx-long: {}\r\n\r\n", "y".repeat(200 * 1024));
-    // The server may close before it has read all of that.
+    // The server may close the connection before it has read the whole request.
     drop(long.write_all(head.as_bytes()).await);
-    let answer = read_some(&mut long).await;
-    assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 4"), "{answer}");
+    let response = read_some(&mut long).await;
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 4"), "{response}");
     let rest = victim.rest().await;
-    assert_eq!(rest.get("/livez").await.code, 200, "others are served meanwhile");
-    assert!(is_closed(&mut silent[0], Duration::from_secs(20)).await, "a handshake has a deadline");
+    assert_eq!(rest.get("/livez").await.code, 200, "other clients are still served");
+    assert!(is_closed(&mut silent[0], Duration::from_secs(20)).await, "the TLS handshake times out");
 }
 
-async fn is_closed(stream: &mut TcpStream, within: Duration) -> bool {
+async fn is_closed(stream: &mut TcpStream, limit: Duration) -> bool {
     let mut rest = Vec::new();
-    tokio::time::timeout(within, stream.read_to_end(&mut rest)).await.is_ok()
+    tokio::time::timeout(limit, stream.read_to_end(&mut rest)).await.is_ok()
 }
 
 async fn read_some(stream: &mut (impl AsyncReadExt + Unpin)) -> String {

@@ -1,8 +1,8 @@
-//! Webhooks on a real master, asked over real HTTPS: each story has a namespace and a configuration of its own, so that no other
-//! story's requests are its business.
+//! Webhook tests against a real master over HTTPS. Each case has its own namespace and webhook configuration, so it
+//! does not see other cases' requests.
 
-mod converting;
-mod failing;
+mod conversion;
+mod failure_policy;
 mod hanging;
 mod mutating;
 mod server;
@@ -19,21 +19,21 @@ use server::Webhook;
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1";
 
-/// A master, a caller who may do everything, and a server.
-pub(crate) struct Stage {
+/// A master, admin credentials and a webhook server.
+pub(crate) struct WebhookFixture {
     master: Master,
     admin: Arc<ClientConfig>,
     webhook: Webhook,
     dir: tempfile::TempDir,
 }
 
-impl Stage {
-    async fn new() -> Stage {
+impl WebhookFixture {
+    async fn new() -> WebhookFixture {
         let dir = tempfile::tempdir().unwrap();
-        let master = Master::start(first(dir.path(), "m1")).await.unwrap();
+        let master = Master::start(init_config(dir.path(), "m1")).await.unwrap();
         ready(&master).await;
         let admin = admin(&master);
-        Stage { master, admin, webhook: Webhook::start().await, dir }
+        WebhookFixture { master, admin, webhook: Webhook::start().await, dir }
     }
 
     async fn send(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
@@ -48,14 +48,15 @@ impl Stage {
         get(&self.master, &self.admin, path).await
     }
 
-    /// A namespace that webhooks of its name are about.
+    /// Creates a namespace for one case's webhooks to select.
     async fn namespace(&self, name: &str) {
         let (code, body) = self.create("/api/v1/namespaces", json!({"metadata": {"name": name}})).await;
         assert_eq!(code, 201, "{body}");
     }
 
-    /// A webhook that is asked, under its name, about all writes of the namespace; `more` is laid over it.
-    fn hook(&self, namespace: &str, name: &str, more: Value) -> Value {
+    /// Returns a webhook, served at the path `name`, that matches all ConfigMap writes in `namespace`. Fields in
+    /// `overrides` override the defaults.
+    fn hook(&self, namespace: &str, name: &str, overrides: Value) -> Value {
         let mut hook = json!({
             "name": format!("{name}.{namespace}.example.com"),
             "clientConfig": self.webhook.client_config(name),
@@ -63,8 +64,8 @@ impl Stage {
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
             "sideEffects": "None", "admissionReviewVersions": ["v1"], "timeoutSeconds": 5,
         });
-        let (Value::Object(hook_fields), Value::Object(more)) = (&mut hook, more) else { panic!("objects") };
-        hook_fields.extend(more);
+        let (Value::Object(hook_fields), Value::Object(overrides)) = (&mut hook, overrides) else { panic!("objects") };
+        hook_fields.extend(overrides);
         hook
     }
 
@@ -82,7 +83,7 @@ impl Stage {
         self.configure("mutatingwebhookconfigurations", name, hooks).await;
     }
 
-    /// A ConfigMap in the namespace.
+    /// Creates a ConfigMap in `namespace`.
     async fn config_map(&self, namespace: &str, name: &str) -> (u16, Value) {
         self.create(&format!("/api/v1/namespaces/{namespace}/configmaps"), config_map(name)).await
     }
@@ -93,11 +94,11 @@ impl Stage {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn webhooks_are_asked_about_writes() {
-    let stage = Stage::new().await;
-    validating::play(&stage).await;
-    mutating::play(&stage).await;
-    failing::play(&stage).await;
-    converting::play(&stage).await;
-    stage.master.shutdown().await;
+async fn admission_and_conversion_webhooks_are_called() {
+    let fixture = WebhookFixture::new().await;
+    validating::run(&fixture).await;
+    mutating::run(&fixture).await;
+    failure_policy::run(&fixture).await;
+    conversion::run(&fixture).await;
+    fixture.master.shutdown().await;
 }

@@ -1,26 +1,26 @@
-//! Webhooks that change objects.
+//! Mutating admission webhooks.
 
 use serde_json::{Value, json};
 
-use super::Stage;
-use super::server::{Reply, patching};
+use super::WebhookFixture;
+use super::server::{Reply, patch_response};
 use crate::support::*;
 
-pub(crate) async fn play(stage: &Stage) {
-    a_patch_is_part_of_what_is_stored(stage).await;
-    an_earlier_webhook_is_asked_again_when_a_later_one_changes_the_object(stage).await;
-    a_scale_is_changed_as_a_scale(stage).await;
-    what_an_object_is_stays(stage).await;
-    a_removal_cannot_be_changed(stage).await;
+pub(crate) async fn run(stage: &WebhookFixture) {
+    patch_is_persisted(stage).await;
+    earlier_webhook_is_reinvoked_after_a_later_mutation(stage).await;
+    scale_subresource_is_mutated_as_a_scale(stage).await;
+    invalid_patches_and_identity_changes_are_rejected(stage).await;
+    delete_request_cannot_be_mutated(stage).await;
 }
 
-async fn a_patch_is_part_of_what_is_stored(stage: &Stage) {
+async fn patch_is_persisted(stage: &WebhookFixture) {
     let namespace = "changed";
     stage.namespace(namespace).await;
     let rules = json!([{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}]);
     stage.mutating(namespace, vec![stage.hook(namespace, "sidecar", json!({"rules": rules}))]).await;
-    stage.webhook.answers(|_, _| {
-        patching(&json!([
+    stage.webhook.set_handler(|_, _| {
+        patch_response(&json!([
             {"op": "add", "path": "/spec/containers/-", "value": {"name": "sidecar", "image": "proxy", "nonsense": 1}},
             {"op": "add", "path": "/metadata/labels", "value": {"injected": "yes"}},
             {"op": "replace", "path": "/metadata/uid", "value": "mine"},
@@ -28,7 +28,7 @@ async fn a_patch_is_part_of_what_is_stored(stage: &Stage) {
         ]))
     });
     let account = format!("/api/v1/namespaces/{namespace}/serviceaccounts/default");
-    eventually("the account", async || (stage.get(&account).await.0 == 200).then_some(())).await;
+    eventually("the default ServiceAccount", async || (stage.get(&account).await.0 == 200).then_some(())).await;
     let pods = format!("/api/v1/namespaces/{namespace}/pods");
     let pod = json!({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
     let (code, stored) = stage.create(&pods, pod).await;
@@ -42,7 +42,7 @@ async fn a_patch_is_part_of_what_is_stored(stage: &Stage) {
     assert_eq!(sidecar["imagePullPolicy"], "Always", "defaults are filled in");
     assert_eq!(
         sidecar["volumeMounts"][0]["mountPath"], "/var/run/secrets/kubernetes.io/serviceaccount",
-        "the plugins run again"
+        "the admission plugins run again"
     );
     assert_eq!(
         (&stored["metadata"]["labels"]["injected"], &stored["status"]["message"]),
@@ -52,36 +52,36 @@ async fn a_patch_is_part_of_what_is_stored(stage: &Stage) {
     assert_eq!(stage.get(&format!("{pods}/p")).await.1["spec"], stored["spec"]);
 }
 
-/// `a-first` copies a field that `b-second` sets only once it has been asked.
-async fn an_earlier_webhook_is_asked_again_when_a_later_one_changes_the_object(stage: &Stage) {
+/// The `first` webhook copies a field that the later `second` webhook sets, so it must be reinvoked.
+async fn earlier_webhook_is_reinvoked_after_a_later_mutation(stage: &WebhookFixture) {
     let namespace = "again";
     stage.namespace(namespace).await;
-    let wanting = stage.hook(namespace, "first", json!({"reinvocationPolicy": "IfNeeded"}));
-    let content = stage.hook(namespace, "content", json!({}));
-    stage.mutating("again-a", vec![wanting, content]).await;
+    let reinvoked = stage.hook(namespace, "first", json!({"reinvocationPolicy": "IfNeeded"}));
+    let called_once = stage.hook(namespace, "content", json!({}));
+    stage.mutating("again-a", vec![reinvoked, called_once]).await;
     stage.mutating("again-b", vec![stage.hook(namespace, "second", json!({}))]).await;
-    stage.webhook.answers(|path, request| {
+    stage.webhook.set_handler(|path, request| {
         let data = &request["object"]["data"];
         match path {
-            "second" => patching(&json!([{"op": "add", "path": "/data/second", "value": "set"}])),
+            "second" => patch_response(&json!([{"op": "add", "path": "/data/second", "value": "set"}])),
             "first" if data["second"] == "set" => {
-                patching(&json!([{"op": "add", "path": "/data/copy", "value": data["second"]}]))
+                patch_response(&json!([{"op": "add", "path": "/data/copy", "value": data["second"]}]))
             }
             _ => Reply::Response(json!({"allowed": true})),
         }
     });
     let (code, stored) = stage.config_map(namespace, "a").await;
     assert_eq!((code, &stored["data"]), (201, &json!({"k": "v", "second": "set", "copy": "set"})));
-    let about_a = stage.webhook.asked().iter().filter(|asked| asked["name"] == "a").count();
-    assert_eq!(about_a, 4, "first, content, second, first again");
+    let calls_for_a = stage.webhook.requests().iter().filter(|request| request["name"] == "a").count();
+    assert_eq!(calls_for_a, 4, "first, content, second, first again");
 }
 
-async fn a_scale_is_changed_as_a_scale(stage: &Stage) {
+async fn scale_subresource_is_mutated_as_a_scale(stage: &WebhookFixture) {
     let namespace = "scaled";
     stage.namespace(namespace).await;
     let rules = json!([{"operations": ["UPDATE"], "apiGroups": ["apps"], "apiVersions": ["v1"], "resources": ["deployments/scale"]}]);
     stage.mutating(namespace, vec![stage.hook(namespace, "cap", json!({"rules": rules}))]).await;
-    stage.webhook.answers(|_, _| patching(&json!([{"op": "replace", "path": "/spec/replicas", "value": 2}])));
+    stage.webhook.set_handler(|_, _| patch_response(&json!([{"op": "replace", "path": "/spec/replicas", "value": 2}])));
     let template = json!({"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
     let spec = json!({"replicas": 0, "selector": {"matchLabels": {"a": "b"}}, "template": template});
     let deployments = format!("/apis/apps/v1/namespaces/{namespace}/deployments");
@@ -92,34 +92,34 @@ async fn a_scale_is_changed_as_a_scale(stage: &Stage) {
     assert_eq!((code, &body["spec"]["replicas"]), (200, &json!(2)), "{body}");
 }
 
-async fn what_an_object_is_stays(stage: &Stage) {
+async fn invalid_patches_and_identity_changes_are_rejected(stage: &WebhookFixture) {
     let namespace = "named";
     stage.namespace(namespace).await;
     stage.mutating(namespace, vec![stage.hook(namespace, "rename", json!({"failurePolicy": "Ignore"}))]).await;
-    for (patch, why) in [
+    for (patch, expected) in [
         (json!([{"op": "replace", "path": "/metadata/name", "value": "b"}]), "name of the object"),
         (json!([{"op": "replace", "path": "/kind", "value": "Secret"}]), "does not match the expected kind"),
         (json!([{"op": "replace", "path": "/data", "value": "text"}]), "data"),
         (json!([{"op": "remove", "path": "/nothing/there"}]), "operation 0 of the JSON patch"),
         (json!("no list"), "malformed JSON patch"),
     ] {
-        stage.webhook.answers(move |_, _| patching(&patch));
+        stage.webhook.set_handler(move |_, _| patch_response(&patch));
         let (code, body) = stage.config_map(namespace, "a").await;
-        assert_eq!(code, 500, "{why}: {body}");
-        assert!(body["message"].as_str().unwrap().contains(why), "{why}: {body}");
+        assert_eq!(code, 500, "{expected}: {body}");
+        assert!(body["message"].as_str().unwrap().contains(expected), "{expected}: {body}");
     }
 }
 
-async fn a_removal_cannot_be_changed(stage: &Stage) {
+async fn delete_request_cannot_be_mutated(stage: &WebhookFixture) {
     let namespace = "removed";
     stage.namespace(namespace).await;
     assert_eq!(stage.config_map(namespace, "a").await.0, 201);
     stage.mutating(namespace, vec![stage.hook(namespace, "remover", json!({}))]).await;
-    stage.webhook.answers(|_, _| patching(&json!([{"op": "add", "path": "/data", "value": {}}])));
+    stage.webhook.set_handler(|_, _| patch_response(&json!([{"op": "add", "path": "/data", "value": {}}])));
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/a");
     let (code, body) = stage.send("DELETE", &path, json!({})).await;
     assert_eq!(code, 500, "{body}");
     assert!(body["message"].as_str().unwrap().contains("not supported for this operation"));
-    stage.webhook.answers(|_, _| Reply::Response(json!({"allowed": true})));
+    stage.webhook.set_handler(|_, _| Reply::Response(json!({"allowed": true})));
     assert_eq!(stage.send("DELETE", &path, json!({})).await.0, 200);
 }

@@ -1,4 +1,4 @@
-//! A webhook on loopback: a real HTTPS server that answers as it is told, and remembers what it was asked.
+//! A test webhook: a real HTTPS server on loopback that has programmable responses and records its requests.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,35 +15,35 @@ use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-/// What the server says where it gives no answer. Nobody but the master may ever see it.
-pub(crate) const CLASSIFIED: &str = "classified";
+/// The body of responses that are not an AdmissionReview. The master must never reveal it to API clients.
+pub(crate) const SECRET_BODY: &str = "classified";
 
-/// What the server does about a review.
+/// How the server responds to an AdmissionReview.
 #[derive(Clone)]
 pub(crate) enum Reply {
-    /// Answers with the review of this response; a `uid` that is missing is filled in.
+    /// An AdmissionReview with this response; a missing `uid` is filled in.
     Response(Value),
-    /// Answers with this document.
+    /// This JSON document, unchanged.
     Document(Value),
-    /// Answers with this code and, for redirects, place.
+    /// This status code and, for redirects, location.
     Code(u16, &'static str),
-    /// Says nothing for so long.
-    Silence(Duration),
-    /// Sends so many bytes of [`CLASSIFIED`], over and over.
+    /// No response for this long.
+    Hang(Duration),
+    /// This many bytes of [`SECRET_BODY`], repeated.
     Bytes(usize),
 }
 
-type Plan = dyn Fn(&str, &Value) -> Reply + Send + Sync;
+type Handler = dyn Fn(&str, &Value) -> Reply + Send + Sync;
 
 pub(crate) struct Webhook {
     port: u16,
     ca: String,
-    asked: Arc<Mutex<Vec<Value>>>,
-    plan: Arc<Mutex<Box<Plan>>>,
+    requests: Arc<Mutex<Vec<Value>>>,
+    handler: Arc<Mutex<Box<Handler>>>,
 }
 
 impl Webhook {
-    /// A server that allows everything.
+    /// Starts a server that allows everything.
     pub(crate) async fn start() -> Webhook {
         let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
         let key = PrivateKeyDer::try_from(certified.signing_key.serialize_der()).unwrap();
@@ -54,29 +54,29 @@ impl Webhook {
             .with_single_cert(vec![certified.cert.der().clone()], key)
             .unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let allow: Box<Plan> = Box::new(|_, _| Reply::Response(json!({"allowed": true})));
+        let allow: Box<Handler> = Box::new(|_, _| Reply::Response(json!({"allowed": true})));
         let webhook = Webhook {
             port: listener.local_addr().unwrap().port(),
             ca: STANDARD.encode(certified.cert.pem()),
-            asked: Arc::default(),
-            plan: Arc::new(Mutex::new(allow)),
+            requests: Arc::default(),
+            handler: Arc::new(Mutex::new(allow)),
         };
-        tokio::spawn(serve(listener, Arc::new(config), webhook.asked.clone(), webhook.plan.clone()));
+        tokio::spawn(serve(listener, Arc::new(config), webhook.requests.clone(), webhook.handler.clone()));
         webhook
     }
 
-    /// From now on it answers like this: to the path and the request of a review.
-    pub(crate) fn answers(&self, plan: impl Fn(&str, &Value) -> Reply + Send + Sync + 'static) {
-        *self.plan.lock().unwrap() = Box::new(plan);
-        self.asked.lock().unwrap().clear();
+    /// Sets the handler, which receives the URL path and the review's request, and clears the recorded requests.
+    pub(crate) fn set_handler(&self, handler: impl Fn(&str, &Value) -> Reply + Send + Sync + 'static) {
+        *self.handler.lock().unwrap() = Box::new(handler);
+        self.requests.lock().unwrap().clear();
     }
 
-    /// The requests of the reviews that it was sent since it was last told how to answer.
-    pub(crate) fn asked(&self) -> Vec<Value> {
-        self.asked.lock().unwrap().clone()
+    /// Returns the admission requests received since the handler was last set.
+    pub(crate) fn requests(&self) -> Vec<Value> {
+        self.requests.lock().unwrap().clone()
     }
 
-    /// How to reach it under a path.
+    /// Returns the `clientConfig` for a path on this server.
     pub(crate) fn client_config(&self, path: &str) -> Value {
         json!({"url": format!("https://127.0.0.1:{}/{path}", self.port), "caBundle": self.ca})
     }
@@ -85,32 +85,32 @@ impl Webhook {
 async fn serve(
     listener: TcpListener,
     config: Arc<rustls::ServerConfig>,
-    asked: Arc<Mutex<Vec<Value>>>,
-    plan: Arc<Mutex<Box<Plan>>>,
+    requests: Arc<Mutex<Vec<Value>>>,
+    handler: Arc<Mutex<Box<Handler>>>,
 ) {
     let acceptor = tokio_rustls::TlsAcceptor::from(config);
     loop {
         let Ok((tcp, _)) = listener.accept().await else { return };
-        let (acceptor, asked, plan) = (acceptor.clone(), asked.clone(), plan.clone());
+        let (acceptor, requests, handler) = (acceptor.clone(), requests.clone(), handler.clone());
         tokio::spawn(async move {
-            // Who does not trust the certificate breaks off here.
+            // A client that does not trust the certificate disconnects here.
             let Ok(stream) = acceptor.accept(tcp).await else { return };
-            let service = service_fn(|request| answer(request, asked.clone(), plan.clone()));
+            let service = service_fn(|request| handle(request, requests.clone(), handler.clone()));
             drop(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await);
         });
     }
 }
 
-async fn answer(
+async fn handle(
     request: Request<Incoming>,
-    asked: Arc<Mutex<Vec<Value>>>,
-    plan: Arc<Mutex<Box<Plan>>>,
+    requests: Arc<Mutex<Vec<Value>>>,
+    handler: Arc<Mutex<Box<Handler>>>,
 ) -> Result<Response<Full<Bytes>>, std::convert::Infallible> {
     let path = request.uri().path().trim_start_matches('/').to_owned();
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let review: Value = serde_json::from_slice(&body).unwrap();
-    asked.lock().unwrap().push(review["request"].clone());
-    let reply = plan.lock().unwrap()(&path, &review["request"]);
+    requests.lock().unwrap().push(review["request"].clone());
+    let reply = handler.lock().unwrap()(&path, &review["request"]);
     let json = |document: Value| Response::new(Full::from(document.to_string()));
     Ok(match reply {
         Reply::Document(document) => json(document),
@@ -121,15 +121,15 @@ async fn answer(
             json(json!({"apiVersion": review["apiVersion"], "kind": review["kind"], "response": response}))
         }
         Reply::Code(code, location) => {
-            let answer = Response::builder().status(code).header("location", location);
-            answer.body(Full::from(CLASSIFIED)).unwrap()
+            let builder = Response::builder().status(code).header("location", location);
+            builder.body(Full::from(SECRET_BODY)).unwrap()
         }
-        Reply::Silence(time) => {
+        Reply::Hang(time) => {
             tokio::time::sleep(time).await;
             json(json!({}))
         }
         Reply::Bytes(count) => {
-            let mut bytes = CLASSIFIED.repeat(count.div_ceil(CLASSIFIED.len())).into_bytes();
+            let mut bytes = SECRET_BODY.repeat(count.div_ceil(SECRET_BODY.len())).into_bytes();
             bytes.truncate(count);
             Response::new(Full::from(bytes))
         }
@@ -137,7 +137,7 @@ async fn answer(
 }
 
 /// A response that allows the request with a JSON patch.
-pub(crate) fn patching(patch: &Value) -> Reply {
+pub(crate) fn patch_response(patch: &Value) -> Reply {
     let encoded = STANDARD.encode(patch.to_string());
     Reply::Response(json!({"allowed": true, "patchType": "JSONPatch", "patch": encoded}))
 }

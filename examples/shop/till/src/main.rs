@@ -1,14 +1,15 @@
-//! A till of the sample shop: answers each visitor with its own name, so that whoever asks can count the tills.
+//! The till of the sample shop: a web server that responds with its own name, so that a client can count the replicas.
 //!
-//! It needs no async runtime and no HTTP crate: one thread a visitor, a fixed number of visitors at a time, and one request a
-//! connection unless the visitor asks to stay. As process 1 of its container it would ignore SIGTERM by default, so it blocks the
-//! signal and waits for it: from then on it is not ready, takes no new visitor, serves those inside, and leaves.
+//! It needs no async runtime and no HTTP crate: one thread per connection, a fixed connection limit, and one request
+//! per connection unless the client requests keep-alive. As PID 1 of its container it would ignore SIGTERM by default,
+//! so it blocks the signal and waits for it. It then reports not ready, rejects new connections, drains the open ones
+//! and exits.
 //!
-//! Settings, all from the environment: `PORT` (8080), `GREETING`, `HOSTNAME`.
+//! Environment variables: `PORT` (default 8080), `GREETING`, `HOSTNAME`.
 
+mod connections;
 mod request;
 mod shutdown;
-mod visitors;
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -16,25 +17,25 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use connections::Connections;
 use request::Request;
-use visitors::Visitors;
 
-/// How long a visitor may take to say what is wanted, or to take the answer.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// How long those inside are served after SIGTERM; below the 30 s that a pod gets.
-const CLOSING_TIME: Duration = Duration::from_secs(10);
-/// Threads at a time. A visitor beyond that is told to come back, so a flood costs no memory.
-const MOST_VISITORS: usize = 256;
+/// Timeout for reading a request and for writing a response.
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long open connections are served after SIGTERM; less than a pod's default grace period of 30 s.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of connection threads. Further clients get a 503, so a flood does not consume memory.
+const MAX_CONNECTIONS: usize = 256;
 
-/// What a till knows of itself.
+/// The server's configuration and state.
 struct Till {
     name: String,
     greeting: String,
-    visitors: Visitors,
+    connections: Connections,
 }
 
 fn main() -> ExitCode {
-    match open() {
+    match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("till: {error}");
@@ -43,93 +44,97 @@ fn main() -> ExitCode {
     }
 }
 
-fn open() -> std::io::Result<()> {
+fn run() -> std::io::Result<()> {
     let signals = shutdown::block()?;
     let till = Arc::new(Till {
-        name: setting("HOSTNAME", "till"),
-        greeting: setting("GREETING", "Welcome"),
-        visitors: Visitors::new(MOST_VISITORS),
+        name: env_or("HOSTNAME", "till"),
+        greeting: env_or("GREETING", "Welcome"),
+        connections: Connections::new(MAX_CONNECTIONS),
     });
     let listener = TcpListener::bind(("0.0.0.0", port()?))?;
     eprintln!("till {} is open on {}", till.name, listener.local_addr()?);
-    let at_the_door = Arc::clone(&till);
-    std::thread::spawn(move || welcome(&listener, &at_the_door));
+    let acceptor_till = Arc::clone(&till);
+    std::thread::spawn(move || accept_loop(&listener, &acceptor_till));
     shutdown::wait(&signals)?;
-    close(&till);
+    drain(&till);
     Ok(())
 }
 
-fn setting(name: &str, default: &str) -> String {
+fn env_or(name: &str, default: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| default.to_owned())
 }
 
 fn port() -> std::io::Result<u16> {
-    setting("PORT", "8080")
-        .parse()
-        .map_err(|error| std::io::Error::other(format!("PORT is not a port number: {error}")))
+    env_or("PORT", "8080").parse().map_err(|error| std::io::Error::other(format!("PORT is not a port number: {error}")))
 }
 
-fn close(till: &Till) {
-    eprintln!("till {} closes, {} visitors inside", till.name, till.visitors.inside());
-    till.visitors.close();
-    if !till.visitors.wait_until_empty(CLOSING_TIME) {
-        eprintln!("till {} leaves {} visitors unserved", till.name, till.visitors.inside());
+fn drain(till: &Till) {
+    eprintln!("till {} is shutting down with {} open connections", till.name, till.connections.active());
+    till.connections.close();
+    if !till.connections.wait_until_empty(DRAIN_TIMEOUT) {
+        eprintln!("till {} is exiting with {} connections still open", till.name, till.connections.active());
     }
 }
 
-fn welcome(listener: &TcpListener, till: &Arc<Till>) {
+fn accept_loop(listener: &TcpListener, till: &Arc<Till>) {
     for stream in listener.incoming().filter_map(Result::ok) {
-        if !till.visitors.enter() {
-            report(answer(&stream, "503 Service Unavailable", "This till is full or closing.\n", false));
+        if !till.connections.try_acquire() {
+            log_error(write_response(
+                &stream,
+                "503 Service Unavailable",
+                "This till is overloaded or shutting down.\n",
+                false,
+            ));
             continue;
         }
         let till = Arc::clone(till);
         std::thread::spawn(move || {
-            report(serve(&stream, &till));
-            till.visitors.leave();
+            log_error(serve(&stream, &till));
+            till.connections.release();
         });
     }
 }
 
-/// A visitor who walks away in the middle is worth a line, not more.
-fn report(result: std::io::Result<()>) {
+/// A client that disconnects mid-request is logged and otherwise ignored.
+fn log_error(result: std::io::Result<()>) {
     if let Err(error) = result {
-        eprintln!("visitor lost: {error}");
+        eprintln!("connection failed: {error}");
     }
 }
 
 fn serve(stream: &TcpStream, till: &Till) -> std::io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
     while stream.peek(&mut [0])? > 0 {
         let Some(request) = Request::read(stream)? else {
-            return answer(stream, "400 Bad Request", "Speak HTTP, please.\n", false);
+            return write_response(stream, "400 Bad Request", "Malformed HTTP request.\n", false);
         };
-        // Bodies are not read, and answers to HEAD have one: both would be taken for what comes next.
-        let stays = request.stays && request.method == "GET" && till.visitors.is_open();
-        let (status, body) = reply(&request, till);
-        answer(stream, status, &body, stays)?;
-        if !stays {
+        // Only GET keeps the connection: request bodies are not read, and responses to HEAD include a body, so either
+        // would be mistaken for the next message.
+        let keep_alive = request.keep_alive && request.method == "GET" && till.connections.is_open();
+        let (status, body) = route(&request, till);
+        write_response(stream, status, &body, keep_alive)?;
+        if !keep_alive {
             break;
         }
     }
     Ok(())
 }
 
-fn reply(request: &Request, till: &Till) -> (&'static str, String) {
+fn route(request: &Request, till: &Till) -> (&'static str, String) {
     let (status, body) = match (request.method.as_str(), request.path.as_str()) {
         ("GET" | "HEAD", "/healthz") => ("200 OK", "ok\n"),
-        ("GET" | "HEAD", "/readyz") if till.visitors.is_open() => ("200 OK", "ok\n"),
+        ("GET" | "HEAD", "/readyz") if till.connections.is_open() => ("200 OK", "ok\n"),
         ("GET" | "HEAD", "/readyz") => ("503 Service Unavailable", "closing\n"),
         ("GET" | "HEAD", "/") => return ("200 OK", format!("{} from {}\n", till.greeting, till.name)),
-        ("GET" | "HEAD", _) => ("404 Not Found", "No such shelf.\n"),
+        ("GET" | "HEAD", _) => ("404 Not Found", "Not found.\n"),
         _ => ("405 Method Not Allowed", "Only GET is served here.\n"),
     };
     (status, body.to_owned())
 }
 
-fn answer(mut stream: &TcpStream, status: &str, body: &str, stays: bool) -> std::io::Result<()> {
-    stream.set_write_timeout(Some(PATIENCE))?;
-    let (length, connection) = (body.len(), if stays { "keep-alive" } else { "close" });
+fn write_response(mut stream: &TcpStream, status: &str, body: &str, keep_alive: bool) -> std::io::Result<()> {
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
+    let (length, connection) = (body.len(), if keep_alive { "keep-alive" } else { "close" });
     write!(
         stream,
         "HTTP/1.1 {status}\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: {length}\r\nConnection: {connection}\r\n\r\n{body}"

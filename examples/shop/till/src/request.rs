@@ -1,35 +1,34 @@
-//! Just enough of HTTP/1.1 to read a request line: of the headers one counts, bodies are not served.
+//! A minimal HTTP/1.1 parser: reads the request line and the `Connection` header, and ignores bodies.
 
 use std::io::{BufRead, BufReader, Read};
 
-/// More than any honest request needs; the rest is not read.
-const LIMIT: u64 = 8 * 1024;
+/// Maximum size of the request head in bytes; the rest is not read.
+const MAX_HEAD_BYTES: u64 = 8 * 1024;
 
-/// What of a request counts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     pub(crate) method: String,
     pub(crate) path: String,
-    /// Whether there is more to come on its connection.
-    pub(crate) stays: bool,
+    /// Whether the client sent `Connection: keep-alive`.
+    pub(crate) keep_alive: bool,
 }
 
 impl Request {
-    /// Reads up to the empty line that ends the headers. `None`: this is not HTTP, or it is too long.
+    /// Reads up to the empty line that ends the headers. Returns `None` if the input is not HTTP or is too long.
     pub(crate) fn read(stream: impl Read) -> std::io::Result<Option<Request>> {
-        let mut lines = BufReader::new(stream.take(LIMIT));
-        let mut first = String::new();
-        lines.read_line(&mut first)?;
-        let mut stays = false;
+        let mut lines = BufReader::new(stream.take(MAX_HEAD_BYTES));
+        let mut request_line = String::new();
+        lines.read_line(&mut request_line)?;
+        let mut keep_alive = false;
         loop {
             let mut header = String::new();
             if lines.read_line(&mut header)? == 0 {
                 return Ok(None);
             }
             if header.trim_end().is_empty() {
-                return Ok(Request::parse(&first).map(|request| Request { stays, ..request }));
+                return Ok(Request::parse(&request_line).map(|request| Request { keep_alive, ..request }));
             }
-            stays |= header.trim_end().eq_ignore_ascii_case("connection: keep-alive");
+            keep_alive |= header.trim_end().eq_ignore_ascii_case("connection: keep-alive");
         }
     }
 
@@ -37,7 +36,7 @@ impl Request {
         let mut words = line.split_ascii_whitespace();
         let (method, target, version) = (words.next()?, words.next()?, words.next()?);
         let path = target.split('?').next().unwrap_or(target);
-        let request = || Request { method: method.to_owned(), path: path.to_owned(), stays: false };
+        let request = || Request { method: method.to_owned(), path: path.to_owned(), keep_alive: false };
         version.starts_with("HTTP/1.").then(request)
     }
 }
@@ -53,21 +52,21 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_to_stay_may() {
-        let stays = |header: &str| {
+    fn keep_alive_header_is_recognized() {
+        let keep_alive = |header: &str| {
             let wire = format!("GET / HTTP/1.1\r\n{header}\r\n\r\n");
-            Request::read(wire.as_bytes()).expect("reading from memory").expect("a request").stays
+            Request::read(wire.as_bytes()).expect("reading from memory").unwrap().keep_alive
         };
-        assert_eq!(["Connection: keep-alive", "Connection: close", "Host: till"].map(stays), [true, false, false]);
+        assert_eq!(["Connection: keep-alive", "Connection: close", "Host: till"].map(keep_alive), [true, false, false]);
     }
 
     #[test]
-    fn the_path_is_read_without_its_query() {
+    fn path_is_read_without_its_query() {
         check("GET /healthz?probe=1 HTTP/1.1\r\nHost: till\r\n\r\n", Some(("GET", "/healthz")));
     }
 
     #[test]
-    fn what_is_not_http_is_refused() {
+    fn non_http_input_is_rejected() {
         check("\r\n\r\n", None);
         check("HELLO\r\n\r\n", None);
         check("GET / SPDY/3\r\n\r\n", None);
@@ -75,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_headers_are_refused() {
+    fn oversized_headers_are_rejected() {
         check(&format!("GET / HTTP/1.1\r\n{}", "X: y\r\n".repeat(10_000)), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Waiting for SIGTERM. Process 1 of a container gets no default action, so the signal is blocked and then waited for.
+//! Waits for SIGTERM. PID 1 of a container has no default signal action, so the signal is blocked and then waited for.
 
 use nix::sys::signal::{SigSet, Signal};
 
@@ -11,7 +11,7 @@ pub(crate) fn block() -> std::io::Result<SigSet> {
     Ok(signals)
 }
 
-/// Returns when one of the blocked signals has come.
+/// Returns when one of the blocked signals arrives.
 pub(crate) fn wait(signals: &SigSet) -> std::io::Result<()> {
     signals.wait()?;
     Ok(())

@@ -1,4 +1,4 @@
-//! What the administrator of a whole cluster asks of it.
+//! API requests made as the cluster administrator.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,30 +14,37 @@ use xebec_proto::tls::{ClientIdentity, client_config};
 
 use super::client::Connection;
 
-/// Pods of a namespace run as this, unless they say otherwise. A new cluster makes it in its first seconds.
-const ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The default ServiceAccount of pods. A new cluster creates it within its first seconds.
+const DEFAULT_SERVICE_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
+const SERVICE_ACCOUNT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Waits until pods are taken.
-pub(crate) async fn until_there_can_be_pods(connection: &Connection) -> Result<()> {
-    let get = async || ask(connection, Method::GET, ACCOUNT, &Value::Null).await.map(drop);
-    wait::until_async("the default ServiceAccount", PATIENCE, get).await
+/// Waits until pods can be created.
+pub(crate) async fn wait_for_default_service_account(connection: &Connection) -> Result<()> {
+    let get = async || request(connection, Method::GET, DEFAULT_SERVICE_ACCOUNT, &Value::Null).await.map(drop);
+    wait::until_async("the default ServiceAccount", SERVICE_ACCOUNT_TIMEOUT, get).await
 }
 
-/// Asks, and gives the answer if it is yes.
-pub(crate) async fn ask(connection: &Connection, method: Method, path: &str, body: &Value) -> Result<Value> {
+/// Sends a request and returns the JSON response. Fails unless the status is 2xx.
+pub(crate) async fn request(connection: &Connection, method: Method, path: &str, body: &Value) -> Result<Value> {
     let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
-    let answer = connection.ask(method, path, body).await?;
-    ensure!((200..300).contains(&answer.code), "{path}: {} {}", answer.code, String::from_utf8_lossy(&answer.body()));
-    serde_json::from_slice(&answer.body()).context("an answer is JSON")
+    let response = connection.request(method, path, body).await?;
+    ensure!(
+        (200..300).contains(&response.code),
+        "{path}: {} {}",
+        response.code,
+        String::from_utf8_lossy(&response.body())
+    );
+    serde_json::from_slice(&response.body()).context("parse the response as JSON")
 }
 
-/// The administrator, as his kubeconfig says.
-pub(crate) fn administrator(hosts: &cluster::Cluster) -> Result<Arc<ClientConfig>> {
+/// Returns the TLS client configuration from the administrator's kubeconfig.
+pub(crate) fn admin_tls_config(hosts: &cluster::Cluster) -> Result<Arc<ClientConfig>> {
     let identity = rest::identity(&hosts.kubeconfig())?;
-    let Credentials::Certificate(certificate, key) = identity.own else { bail!("the administrator has a certificate") };
-    let own = ClientIdentity::from_pem(&certificate, &key)?;
-    let mut config = Arc::unwrap_or_clone(client_config(&identity.ca, Some(own))?);
+    let Credentials::Certificate(certificate, key) = identity.own else {
+        bail!("the administrator's kubeconfig has no client certificate")
+    };
+    let client_identity = ClientIdentity::from_pem(&certificate, &key)?;
+    let mut config = Arc::unwrap_or_clone(client_config(&identity.ca, Some(client_identity))?);
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }

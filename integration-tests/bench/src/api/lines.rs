@@ -1,4 +1,4 @@
-//! Watches, read line by line: each is an event.
+//! Reads a watch line by line; each line is one event.
 
 use std::time::Duration;
 
@@ -7,47 +7,47 @@ use bytes::{Bytes, BytesMut};
 use http::Method;
 use tokio::time::{Instant, sleep};
 
-use super::client::{Connection, Opened};
+use super::client::{Connection, StreamingResponse};
 
-/// A server that is asked for many at once may tell some to come back.
-const COME_BACK: Duration = Duration::from_secs(1);
-/// Until it has taken them.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Delay before retrying after a 429, which a server may return when many watches start at once.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long to keep retrying.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A watch that stands.
-pub(crate) struct Lines {
-    stream: Opened,
+/// An established watch.
+pub(crate) struct WatchLines {
+    stream: StreamingResponse,
     received: BytesMut,
 }
 
-impl Lines {
-    /// Watches a collection from a revision on.
-    pub(crate) async fn watch(connection: &Connection, collection: &str, from: u64) -> Result<Lines> {
+impl WatchLines {
+    /// Watches a collection, starting at revision `from`.
+    pub(crate) async fn watch(connection: &Connection, collection: &str, from: u64) -> Result<WatchLines> {
         let path = format!("{collection}?watch=true&timeoutSeconds=600&resourceVersion={from}");
-        let give_up = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
-            let stream = connection.begin(Method::GET, &path, Bytes::new()).await?;
+            let stream = connection.send(Method::GET, &path, Bytes::new()).await?;
             match stream.code {
-                200 => return Ok(Lines { stream, received: BytesMut::new() }),
-                429 if Instant::now() < give_up => sleep(COME_BACK).await,
-                other => bail!("a watch is refused with {other}"),
+                200 => return Ok(WatchLines { stream, received: BytesMut::new() }),
+                429 if Instant::now() < deadline => sleep(RETRY_DELAY).await,
+                other => bail!("watch request failed with status {other}"),
             }
         }
     }
 
-    /// The next line; nothing when the server has ended the watch.
+    /// Returns the next line, or `None` when the server has ended the watch.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>> {
-        let mut looked = 0;
+        let mut scanned = 0;
         loop {
-            if let Some(end) = self.received[looked..].iter().position(|byte| *byte == b'\n') {
-                return Ok(Some(self.received.split_to(looked + end + 1).freeze()));
+            if let Some(end) = self.received[scanned..].iter().position(|byte| *byte == b'\n') {
+                return Ok(Some(self.received.split_to(scanned + end + 1).freeze()));
             }
-            looked = self.received.len();
-            let Some(piece) = self.stream.next().await? else {
-                ensure!(self.received.is_empty(), "a watch ended within an event");
+            scanned = self.received.len();
+            let Some(chunk) = self.stream.next().await? else {
+                ensure!(self.received.is_empty(), "the watch ended in the middle of an event");
                 return Ok(None);
             };
-            self.received.extend_from_slice(&piece);
+            self.received.extend_from_slice(&chunk);
         }
     }
 }

@@ -1,12 +1,12 @@
-//! The API beside kube-apiserver.
+//! Benchmarks the API against kube-apiserver.
 //!
 //! ```text
-//!  report ── load ── client ──HTTP/2, mutual TLS──► xebec server               one, or three of them
+//!  report ── load ── client ──HTTP/2, mutual TLS──► xebec server               one or three
 //!             │                              └────► kube-apiserver ── etcd     one of each
 //!            rig: starts and stops both on the same disk
 //! ```
 //!
-//! The client is the same for both, and so is who it is: somebody with a client certificate, allowed by RBAC.
+//! Both get the same client with the same identity: a user with a client certificate, authorized by RBAC.
 
 pub(crate) mod administrator;
 pub mod client;

@@ -1,4 +1,4 @@
-//! Runs a command beside a kube-apiserver that is there for it alone: see `cargo xtask compatibility --peer`.
+//! Runs a command against a temporary kube-apiserver. See `cargo xtask compatibility --peer`.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -6,19 +6,19 @@ use std::process::Stdio;
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use tokio::process::Command;
-use xebec_bench::api::rig::{Cluster, Contestant, Program};
+use xebec_bench::api::rig::{Candidate, Cluster, ServerKind};
 
-/// Starts kube-apiserver and etcd, runs a command with a kubeconfig of an administrator in XEBEC_PEER, and stops both
+/// Start kube-apiserver and etcd, run a command with the path of an admin kubeconfig in XEBEC_PEER, and stop both
 #[derive(Parser)]
 #[command(name = "with-kube-apiserver")]
 struct Arguments {
-    /// kube-apiserver's program
+    /// Path of the kube-apiserver binary
     #[arg(long)]
     kube_apiserver: PathBuf,
-    /// etcd's program
+    /// Path of the etcd binary
     #[arg(long)]
     etcd: PathBuf,
-    /// Where the data goes
+    /// Data directory
     #[arg(long, default_value = "target/bench-api/data")]
     dir: PathBuf,
     /// The command and its arguments
@@ -29,9 +29,9 @@ struct Arguments {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let Arguments { kube_apiserver, etcd, dir, command } = Arguments::parse();
-    let program = Program::Kubernetes { apiserver: kube_apiserver, etcd };
-    let contestant = Contestant { name: "kube-apiserver".to_owned(), program };
-    let cluster = Cluster::start(&contestant, &dir).await?;
+    let kind = ServerKind::Kubernetes { apiserver: kube_apiserver, etcd };
+    let candidate = Candidate { name: "kube-apiserver".to_owned(), program: kind };
+    let cluster = Cluster::start(&candidate, &dir).await?;
     let kubeconfig = cluster.write_kubeconfig()?;
     let kubeconfig = kubeconfig.canonicalize().context("find the kubeconfig")?;
     let mut child = Command::new(&command[0]);

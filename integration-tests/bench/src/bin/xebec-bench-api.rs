@@ -1,32 +1,33 @@
-//! `cargo xtask bench api`: the API beside kube-apiserver, see [`xebec_bench::api`].
+//! `cargo xtask bench api`: benchmarks the API against kube-apiserver. See [`xebec_bench::api`].
 
 use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Parser;
 use xebec_bench::api::report::{PlanOptions, compare};
-use xebec_bench::api::rig::{Contestant, Program};
-use xebec_bench::rig::program;
+use xebec_bench::api::rig::{Candidate, ServerKind};
+use xebec_bench::rig::binary_path;
 
-/// Our masters and kube-apiserver on the same disk, in turns, under the same load. Everything read is checked
+/// Benchmark Xebec masters against kube-apiserver, in turns, on the same disk and under the same load. All reads are
+/// verified
 #[derive(Parser)]
 #[command(name = "cargo xtask bench api")]
 struct Arguments {
     #[command(flatten)]
     plan: PlanOptions,
-    /// kube-apiserver's program; none: ours alone
+    /// Path of the kube-apiserver binary; if omitted, only Xebec is measured
     #[arg(long, requires = "etcd")]
     kube_apiserver: Option<PathBuf>,
-    /// etcd's program
+    /// Path of the etcd binary
     #[arg(long, requires = "kube_apiserver")]
     etcd: Option<PathBuf>,
-    /// Our program; the one beside this by default
+    /// Path of the xebec binary; defaults to the one next to this executable
     #[arg(long)]
     xebec: Option<PathBuf>,
-    /// How many masters ours has: one contestant for each number. The first is what demands are on
+    /// Numbers of Xebec masters, one cluster for each. Performance targets apply to the first
     #[arg(long, value_delimiter = ',', default_values_t = [1, 3])]
     masters: Vec<usize>,
-    /// Where the data goes: the disk that is measured
+    /// Data directory, on the disk to be measured
     #[arg(long, default_value = "target/bench-api/data")]
     dir: PathBuf,
 }
@@ -35,16 +36,17 @@ struct Arguments {
 async fn main() -> Result<()> {
     let Arguments { plan, kube_apiserver, etcd, xebec, masters, dir } = Arguments::parse();
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(tracing::Level::WARN).init();
-    let path = program(xebec, "xebec")?;
-    let mut contestants: Vec<Contestant> = masters.into_iter().map(|masters| ours(path.clone(), masters)).collect();
+    let path = binary_path(xebec, "xebec")?;
+    let mut candidates: Vec<Candidate> =
+        masters.into_iter().map(|masters| xebec_candidate(path.clone(), masters)).collect();
     if let (Some(apiserver), Some(etcd)) = (kube_apiserver, etcd) {
-        let program = Program::Kubernetes { apiserver, etcd };
-        contestants.push(Contestant { name: "kube-apiserver".to_owned(), program });
+        let kind = ServerKind::Kubernetes { apiserver, etcd };
+        candidates.push(Candidate { name: "kube-apiserver".to_owned(), program: kind });
     }
-    compare(&plan.plan(), &contestants, &dir).await
+    compare(&plan.plan(), &candidates, &dir).await
 }
 
-fn ours(path: PathBuf, masters: usize) -> Contestant {
+fn xebec_candidate(path: PathBuf, masters: usize) -> Candidate {
     let name = if masters == 1 { "xebec, 1 master".to_owned() } else { format!("xebec, {masters} masters") };
-    Contestant { name, program: Program::xebec(path, masters) }
+    Candidate { name, program: ServerKind::xebec(path, masters) }
 }

@@ -1,26 +1,27 @@
-//! `cargo xtask bench network`: the network of nodes beside a bare veth, kube-proxy, CoreDNS and nginx, see [`xebec_bench::network`].
+//! `cargo xtask bench network`: benchmarks node networking against a bare veth, kube-proxy, CoreDNS and nginx. See
+//! [`xebec_bench::network`].
 
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use clap::Parser;
-use xebec_bench::network::{Plan, Rivals, compare};
-use xebec_bench::rig::program;
+use xebec_bench::network::{Baselines, Plan, compare};
+use xebec_bench::rig::binary_path;
 use xebec_integration_tests::artifacts::Artifacts;
 
-/// The network of nodes beside a bare veth, kube-proxy, CoreDNS and nginx
+/// Benchmark node networking against a bare veth, kube-proxy, CoreDNS and nginx
 #[derive(Parser)]
 #[command(name = "cargo xtask bench network")]
 struct Arguments {
     #[command(flatten)]
     plan: Plan,
-    /// kube-proxy's program; none: ours leads to Services alone
+    /// Path of the kube-proxy binary; if omitted, only Xebec's service proxy is measured
     #[arg(long, requires = "coredns")]
     kube_proxy: Option<PathBuf>,
-    /// CoreDNS's program; none: ours answers alone
+    /// Path of the CoreDNS binary; if omitted, only Xebec's DNS is measured
     #[arg(long, requires = "kube_proxy")]
     coredns: Option<PathBuf>,
-    /// Our program; the one beside this by default
+    /// Path of the xebec binary; defaults to the one next to this executable
     #[arg(long)]
     xebec: Option<PathBuf>,
 }
@@ -30,7 +31,7 @@ async fn main() -> Result<()> {
     let Arguments { plan, kube_proxy, coredns, xebec } = Arguments::parse();
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(tracing::Level::WARN).init();
     ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
-    let rivals = kube_proxy.zip(coredns).map(|(kube_proxy, coredns)| Rivals { kube_proxy, coredns });
-    let artifacts = Artifacts { xebec: program(xebec, "xebec")?, till: None };
-    compare(&plan, artifacts, rivals.as_ref()).await.map(drop)
+    let baselines = kube_proxy.zip(coredns).map(|(kube_proxy, coredns)| Baselines { kube_proxy, coredns });
+    let artifacts = Artifacts { xebec: binary_path(xebec, "xebec")?, till: None };
+    compare(&plan, artifacts, baselines.as_ref()).await.map(drop)
 }

@@ -1,25 +1,26 @@
-//! `cargo xtask bench scheduler`: our scheduler beside kube-scheduler, see [`xebec_bench::scheduler`].
+//! `cargo xtask bench scheduler`: benchmarks the scheduler against kube-scheduler. See [`xebec_bench::scheduler`].
 
 use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Parser;
-use xebec_bench::rig::program;
-use xebec_bench::scheduler::{Plan, Programs, compare};
+use xebec_bench::rig::binary_path;
+use xebec_bench::scheduler::{Binaries, Plan, compare};
 
-/// Our scheduler and kube-scheduler over our API, in turns, on the same simulated nodes. Where pods went is checked
+/// Benchmark Xebec's scheduler against kube-scheduler, in turns, on Xebec's API and the same simulated nodes.
+/// Placements are verified
 #[derive(Parser)]
 #[command(name = "cargo xtask bench scheduler")]
 struct Arguments {
     #[command(flatten)]
     plan: Plan,
-    /// kube-scheduler's program; none: ours alone
+    /// Path of the kube-scheduler binary; if omitted, only Xebec is measured
     #[arg(long)]
     kube_scheduler: Option<PathBuf>,
-    /// Our program; the one beside this by default
+    /// Path of the xebec binary; defaults to the one next to this executable
     #[arg(long)]
     xebec: Option<PathBuf>,
-    /// Where the data goes
+    /// Data directory
     #[arg(long, default_value = "target/bench-scheduler/data")]
     dir: PathBuf,
 }
@@ -28,6 +29,6 @@ struct Arguments {
 async fn main() -> Result<()> {
     let Arguments { plan, kube_scheduler, xebec, dir } = Arguments::parse();
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(tracing::Level::WARN).init();
-    let programs = Programs { xebec: program(xebec, "xebec")?, kube_scheduler };
-    compare(&plan, &programs, &dir).await.map(drop)
+    let binaries = Binaries { xebec: binary_path(xebec, "xebec")?, kube_scheduler };
+    compare(&plan, &binaries, &dir).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask bench store`: the store beside etcd, see [`xebec_bench::report`].
+//! `cargo xtask bench store`: benchmarks the store against etcd. See [`xebec_bench::report`].
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,24 +6,25 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use clap::Parser;
 use xebec_bench::report::{PlanOptions, compare};
-use xebec_bench::rig::{Contestant, Program, program};
+use xebec_bench::rig::{Contestant, StoreBinary, binary_path};
 
-/// Our store and etcd on the same disk, in turns, under the same load. Everything read is compared with what was written
+/// Benchmark Xebec's store against etcd, in turns, on the same disk and under the same load. All reads are compared
+/// with what was written
 #[derive(Parser)]
 #[command(name = "cargo xtask bench store")]
 struct Arguments {
     #[command(flatten)]
     plan: PlanOptions,
-    /// Programs of etcd to compare with; none: ours alone
+    /// Paths of etcd binaries to compare with; if omitted, only Xebec is measured
     #[arg(long)]
     etcd: Vec<PathBuf>,
-    /// Our program; the one beside this by default
+    /// Path of the xebec-store-member binary; defaults to the one next to this executable
     #[arg(long)]
     member: Option<PathBuf>,
-    /// Threads of our member; 0: one for each core. One is quickest here, as nothing is handed from thread to thread
+    /// Threads per Xebec member; 0 means one per core. One is fastest here, because no work passes between threads
     #[arg(long, default_value_t = 1)]
     threads: usize,
-    /// Where the data goes: the disk that is measured
+    /// Data directory, on the disk to be measured
     #[arg(long, default_value = "target/bench-store-data")]
     dir: PathBuf,
 }
@@ -32,18 +33,18 @@ struct Arguments {
 async fn main() -> Result<()> {
     let Arguments { plan, etcd, member, threads, dir } = Arguments::parse();
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(tracing::Level::WARN).init();
-    let path = program(member, "xebec-store-member")?;
-    let mut contestants = vec![Contestant { name: "xebec".to_owned(), program: Program::Xebec { path, threads } }];
+    let path = binary_path(member, "xebec-store-member")?;
+    let mut candidates = vec![Contestant { name: "xebec".to_owned(), program: StoreBinary::Xebec { path, threads } }];
     for path in etcd {
         let name = format!("etcd {}", version(&path)?);
-        contestants.push(Contestant { name, program: Program::Etcd { path } });
+        candidates.push(Contestant { name, program: StoreBinary::Etcd { path } });
     }
-    compare(&plan.plan(), &contestants, &dir).await
+    compare(&plan.plan(), &candidates, &dir).await
 }
 
 fn version(etcd: &Path) -> Result<String> {
     let output = Command::new(etcd).arg("--version").output().with_context(|| format!("run {}", etcd.display()))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let version = text.lines().find_map(|line| line.strip_prefix("etcd Version: ")).map(str::to_owned);
-    version.with_context(|| format!("{} does not tell its version", etcd.display()))
+    version.with_context(|| format!("{} did not print its version", etcd.display()))
 }

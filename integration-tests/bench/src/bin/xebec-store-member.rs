@@ -1,6 +1,6 @@
-//! One member of a store as a process: see [`xebec_bench::member`].
+//! Runs one store member as a process. See [`xebec_bench::member`].
 
-/// That of `xebec`.
+/// The same allocator as in `xebec`.
 #[path = "../../../../cli/src/allocator.rs"]
 mod allocator;
 
@@ -9,7 +9,7 @@ use clap::Parser;
 use tokio::runtime::Builder;
 use xebec_bench::member::{MemberOptions, run};
 
-/// One member of a Xebec store, with as much of etcd's gRPC face as the benchmark needs
+/// Run one member of a Xebec store, with the subset of etcd's gRPC API that the benchmark needs
 #[derive(Parser)]
 #[command(name = "xebec-store-member")]
 struct Arguments {

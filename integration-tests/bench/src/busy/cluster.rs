@@ -1,4 +1,4 @@
-//! Three masters and two workers on hosts of their own, and what is asked of them.
+//! The cluster under test: three masters and two workers on separate hosts.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -11,23 +11,23 @@ use rustls::ClientConfig;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use xebec_integration_tests::artifacts::{Artifacts, workspace};
-use xebec_integration_tests::cluster::{self, START};
+use xebec_integration_tests::cluster::{self, START_TIMEOUT};
+use xebec_integration_tests::hosts::record;
 use xebec_integration_tests::images::BUSYBOX;
-use xebec_integration_tests::{plans, record};
+use xebec_integration_tests::plans;
 
 use super::writes::Server;
-use crate::api::administrator::{administrator, ask};
+use crate::api::administrator::{admin_tls_config, request};
 use crate::api::client::Connection;
 
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/default/deployments/busy";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const NODES: &str = "/api/v1/nodes";
-/// For whoever was kept from working to answer again, once nothing keeps it.
-const RECOVERY: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(250);
+/// Time for a starved process to respond again after the CPU load has ended.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The cluster under test.
 pub(super) struct Cluster {
     hosts: cluster::Cluster,
     tls: Option<Arc<ClientConfig>>,
@@ -40,26 +40,28 @@ impl Cluster {
         Ok(Cluster { hosts: cluster::Cluster::prepare(plans::busy(), artifacts)?, tls: None, pods: 0 })
     }
 
-    /// Starts masters and workers, and a Deployment on them.
+    /// Starts the masters, the workers and a Deployment.
     pub(super) async fn start(&mut self, pods: u32) -> Result<()> {
         (0..self.hosts.plan.masters).try_for_each(|_| self.hosts.add_master())?;
         (0..self.hosts.plan.workers).try_for_each(|_| self.hosts.add_worker())?;
-        self.hosts.wait_until_nodes_are_ready(START)?;
-        self.tls = Some(administrator(&self.hosts)?);
+        self.hosts.wait_until_nodes_are_ready(START_TIMEOUT)?;
+        self.tls = Some(admin_tls_config(&self.hosts)?);
         self.pods = pods;
-        self.ask(Method::POST, DEPLOYMENTS, &deployment(pods, "first")).await?;
+        self.request(Method::POST, DEPLOYMENTS, &deployment(pods, "first")).await?;
         for master in self.masters() {
-            self.ask(Method::POST, CONFIG_MAPS, &master.config_map()).await?;
+            self.request(Method::POST, CONFIG_MAPS, &master.config_map()).await?;
         }
-        tokio::time::timeout(START, self.until_rolled_out()).await.context("the first pods are not available in time")
+        tokio::time::timeout(START_TIMEOUT, self.wait_for_rollout())
+            .await
+            .context("timed out waiting for the initial pods to become available")
     }
 
-    /// Ends everything, and leaves the machine as it was.
+    /// Stops everything and cleans up the machine.
     pub(super) fn stop(self) -> Result<()> {
-        self.hosts.stop().context("leave the machine as it was")
+        self.hosts.stop().context("clean up the machine")
     }
 
-    /// Keeps the logs of all processes; says where.
+    /// Saves the logs of all processes and returns their directory.
     pub(super) fn save_logs(&self) -> Result<PathBuf> {
         let plan = &self.hosts.plan;
         let logs = workspace().join("target").join(format!("{}-logs", plan.prefix));
@@ -67,89 +69,89 @@ impl Cluster {
         Ok(logs)
     }
 
-    /// An error if a process has ended.
+    /// Fails if a process has exited.
     pub(super) fn check(&mut self) -> Result<()> {
         self.hosts.check_running()
     }
 
-    /// The newest term that a master knows.
+    /// Returns the latest Raft term that a master reports.
     pub(super) fn term(&self) -> Result<u64> {
-        let status = xebec_integration_tests::wait::until("the masters to answer", RECOVERY, || self.hosts.status())?;
-        status["term"].as_u64().context("a status has a term")
+        let status =
+            xebec_integration_tests::wait::until("the masters to respond", RECOVERY_TIMEOUT, || self.hosts.status())?;
+        status["term"].as_u64().context("the status has no term")
     }
 
-    /// Each node's Ready condition, and since when it has been so: whoever was NotReady for a moment is Ready since another time.
+    /// Returns each node's Ready status and its last transition time, which reveals even a brief NotReady period.
     pub(super) async fn nodes(&self) -> Result<Vec<Value>> {
-        let nodes = self.ask(Method::GET, NODES, &Value::Null).await?;
-        let nodes = nodes["items"].as_array().context("a list has items")?;
+        let nodes = self.request(Method::GET, NODES, &Value::Null).await?;
+        let nodes = nodes["items"].as_array().context("the node list has no items")?;
         Ok(nodes.iter().map(readiness).collect())
     }
 
-    /// The masters, for writes.
     pub(super) fn masters(&self) -> Vec<Master> {
         let tls = self.tls.iter();
         let masters = self.hosts.masters.iter().zip(tls.cycle());
         masters.map(|(master, tls)| Master { address: master.api_address(), tls: tls.clone() }).collect()
     }
 
-    /// Replaces all pods by others. How long that took; it goes on until it is done.
+    /// Replaces all pods and returns how long that took. Has no timeout.
     pub(super) async fn roll_out(&self) -> Duration {
-        let begin = Instant::now();
-        let changed = deployment(self.pods, &format!("{begin:?}"));
-        while let Err(error) = self.ask_any(Method::PUT, DEPLOYMENT, &changed).await {
-            tracing::debug!(error = format!("{error:#}"), "the rollout does not begin yet");
-            sleep(LOOK).await;
+        let start = Instant::now();
+        let changed = deployment(self.pods, &format!("{start:?}"));
+        while let Err(error) = self.request_any_master(Method::PUT, DEPLOYMENT, &changed).await {
+            tracing::debug!(error = format!("{error:#}"), "failed to start the rollout; retrying");
+            sleep(POLL_INTERVAL).await;
         }
-        self.until_rolled_out().await;
-        begin.elapsed()
+        self.wait_for_rollout().await;
+        start.elapsed()
     }
 
-    async fn until_rolled_out(&self) {
+    async fn wait_for_rollout(&self) {
         loop {
-            match self.ask_any(Method::GET, DEPLOYMENT, &Value::Null).await {
+            match self.request_any_master(Method::GET, DEPLOYMENT, &Value::Null).await {
                 Ok(deployment) if is_rolled_out(&deployment) => return,
                 Ok(_) => {}
-                Err(error) => tracing::debug!(error = format!("{error:#}"), "the rollout is not seen"),
+                Err(error) => tracing::debug!(error = format!("{error:#}"), "failed to get the rollout status"),
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Asks until somebody answers.
-    async fn ask(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
-        let deadline = Instant::now() + RECOVERY;
+    /// Retries until a master responds or [`RECOVERY_TIMEOUT`] has passed.
+    async fn request(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
-            match self.ask_any(method.clone(), path, body).await {
-                Err(_) if Instant::now() < deadline => sleep(LOOK).await,
-                answer => return answer,
+            match self.request_any_master(method.clone(), path, body).await {
+                Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                response => return response,
             }
         }
     }
 
-    /// Asks one master after the other.
-    async fn ask_any(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
-        let mut last = None;
+    /// Tries each master once.
+    async fn request_any_master(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
+        let mut last_error = None;
         for master in self.masters() {
-            match tokio::time::timeout(START, master.ask(method.clone(), path, body)).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(error)) => last = Some(error),
+            match tokio::time::timeout(START_TIMEOUT, master.request(method.clone(), path, body)).await {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(error)) => last_error = Some(error),
                 Err(_) => {}
             }
         }
-        Err(last.context("no master answers in time")?)
+        Err(last_error.context("no master responded in time")?)
     }
 }
 
-/// A master that is written to.
+/// A master as a target for writes.
 pub(super) struct Master {
     address: SocketAddr,
     tls: Arc<ClientConfig>,
 }
 
 impl Master {
-    async fn ask(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
+    async fn request(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
         let connection = self.connect().await?;
-        ask(&connection, method, path, body).await
+        request(&connection, method, path, body).await
     }
 
     fn name(&self) -> String {
@@ -170,7 +172,7 @@ impl Server for Master {
 
     async fn write(&self, connection: &Connection) -> Result<()> {
         let path = format!("{CONFIG_MAPS}/{}", self.name());
-        ask(connection, Method::PUT, &path, &self.config_map()).await.map(drop)
+        request(connection, Method::PUT, &path, &self.config_map()).await.map(drop)
     }
 }
 
@@ -194,12 +196,12 @@ fn readiness(node: &Value) -> Value {
     ready.map_or(Value::Null, |ready| json!([ready["status"], ready["lastTransitionTime"]]))
 }
 
-/// Whether all pods are of the newest revision, and available.
+/// Whether all pods are updated and available.
 fn is_rolled_out(deployment: &Value) -> bool {
     let (spec, status) = (&deployment["spec"], &deployment["status"]);
     let counts = ["replicas", "updatedReplicas", "availableReplicas"];
-    let is_seen = status["observedGeneration"] == deployment["metadata"]["generation"];
-    is_seen && counts.iter().all(|count| status[count] == spec["replicas"])
+    let is_observed = status["observedGeneration"] == deployment["metadata"]["generation"];
+    is_observed && counts.iter().all(|count| status[count] == spec["replicas"])
 }
 
 #[cfg(test)]
@@ -207,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_was_not_ready_is_ready_since_another_time() {
+    fn readiness_includes_the_transition_time() {
         let node = |since: &str| {
             let ready =
                 json!({"type": "Ready", "status": "True", "lastHeartbeatTime": "now", "lastTransitionTime": since});
@@ -218,10 +220,9 @@ mod tests {
     }
 
     #[test]
-    fn a_rollout_has_ended_when_no_old_pod_is_left() {
-        let status = |replicas: u32, seen: u32| {
-            let status =
-                json!({"replicas": replicas, "updatedReplicas": 3, "availableReplicas": 3, "observedGeneration": seen});
+    fn rollout_is_complete_when_no_old_pod_is_left() {
+        let status = |replicas: u32, observed: u32| {
+            let status = json!({"replicas": replicas, "updatedReplicas": 3, "availableReplicas": 3, "observedGeneration": observed});
             json!({"metadata": {"generation": 2}, "spec": {"replicas": 3}, "status": status})
         };
         assert!(is_rolled_out(&status(3, 2)));

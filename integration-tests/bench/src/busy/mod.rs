@@ -1,12 +1,12 @@
-//! A whole cluster beside busy processes, with three members of etcd as the measure.
+//! Benchmarks a whole cluster under CPU load, with a three-member etcd as the baseline.
 //!
 //! ```text
-//!  report ── row ─┬─ crowd      busy processes: so many for each core
-//!                 ├─ writes ──► each master, and each member of etcd, ten times a second
-//!                 └─ cluster ── a rollout on two workers; what masters say of terms and nodes, before and after
+//!  report ── row ─┬─ CPU load   a number of busy processes per core
+//!                 ├─ writes ──► each master and each etcd member, ten times per second
+//!                 └─ cluster ── a rollout on two workers; Raft term and node readiness, before and after
 //! ```
 //!
-//! All run at once and are equals to the scheduler of the system, so whatever the machine lacks, all of them lack.
+//! Everything runs at once and with equal priority in the OS scheduler, so all are equally short of resources.
 
 mod cluster;
 mod report;
@@ -21,60 +21,61 @@ use clap::Args;
 use xebec_integration_tests::artifacts::Artifacts;
 use xebec_integration_tests::plans;
 
-use crate::rig::{Cluster as Members, Contestant, Program};
+use crate::rig::{Cluster as Members, Contestant, StoreBinary};
 use cluster::Cluster;
 use row::Row;
 
-/// What is chosen on the command line; the default takes about half an hour.
+/// Command-line options. The defaults take about half an hour.
 #[derive(Args, Clone, Debug)]
 pub struct Plan {
-    /// Busy processes for each core: a row for each number
+    /// Numbers of busy processes per core, one result row for each
     #[arg(long, value_delimiter = ',', default_values_t = [0, 2, 4, 8, 24])]
     pub processes: Vec<usize>,
-    /// Seconds of each row
+    /// Duration of each row in seconds
     #[arg(long, default_value_t = 300)]
     pub seconds: u64,
-    /// Pods of the rollout in each row
+    /// Number of pods in each rollout
     #[arg(long, default_value_t = 20)]
     pub pods: u32,
 }
 
 impl Plan {
-    fn time(&self) -> Duration {
+    fn row_duration(&self) -> Duration {
         Duration::from_secs(self.seconds)
     }
 }
 
-/// Runs the plan: prints as it goes, and a table at the end. Gives how many demands are not met. Without `etcd` ours run alone.
+/// Runs the plan, printing each row as it completes and a table at the end. Returns the number of missed targets.
+/// Without `etcd`, only Xebec runs.
 pub async fn compare(plan: &Plan, artifacts: Artifacts, etcd: Option<PathBuf>) -> Result<usize> {
     let mut cluster = Cluster::prepare(artifacts)?;
-    let rows = play(plan, &mut cluster, etcd).await;
+    let rows = run_rows(plan, &mut cluster, etcd).await;
     if rows.is_err() {
         eprintln!("the logs of all processes are in {}", cluster.save_logs()?.display());
     }
     cluster.stop()?;
     let rows = rows?;
     report::print(plan, &rows);
-    Ok(rows.iter().flat_map(Row::demands).filter(|is_met| !is_met).count())
+    Ok(rows.iter().flat_map(Row::targets).filter(|is_met| !is_met).count())
 }
 
-async fn play(plan: &Plan, cluster: &mut Cluster, etcd: Option<PathBuf>) -> Result<Vec<Row>> {
+async fn run_rows(plan: &Plan, cluster: &mut Cluster, etcd: Option<PathBuf>) -> Result<Vec<Row>> {
     cluster.start(plan.pods).await?;
     let members = match etcd {
-        Some(path) => Some(start(path, &plans::busy().directory()).await?),
+        Some(path) => Some(start_etcd(path, &plans::busy().directory()).await?),
         None => None,
     };
     let mut rows = Vec::new();
     for processes in &plan.processes {
-        let row = row::play(plan, *processes, cluster, members.as_ref()).await;
-        let row = row.with_context(|| format!("beside {processes} busy processes for each core"))?;
+        let row = row::run(plan, *processes, cluster, members.as_ref()).await;
+        let row = row.with_context(|| format!("with {processes} busy processes per core"))?;
         report::print_row(plan, &row);
         rows.push(row);
     }
     Ok(rows)
 }
 
-async fn start(path: PathBuf, dir: &Path) -> Result<Members> {
-    let etcd = Contestant { name: "etcd".to_owned(), program: Program::Etcd { path } };
+async fn start_etcd(path: PathBuf, dir: &Path) -> Result<Members> {
+    let etcd = Contestant { name: "etcd".to_owned(), program: StoreBinary::Etcd { path } };
     Members::start(&etcd, 3, dir).await
 }

@@ -1,33 +1,33 @@
-//! How rows are shown: each when it is there, and all together at the end.
+//! Prints each row as it completes, and all rows as a table at the end.
 
-#![allow(clippy::print_stdout, reason = "this is what the program is for")]
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 use std::time::Duration;
 
 use super::Plan;
-use super::row::{Row, Store};
+use super::row::{Row, StoreResult};
 use crate::report::machine::describe;
 
 pub(super) fn print_row(plan: &Plan, row: &Row) {
-    let cells = heads(plan).into_iter().zip(cells(row));
-    cells.for_each(|(head, cell)| println!("{head:46} {cell}"));
+    let cells = headers(plan).into_iter().zip(cells(row));
+    cells.for_each(|(header, cell)| println!("{header:46} {cell}"));
     println!();
 }
 
-/// All rows as a Markdown table.
+/// Prints all rows as a Markdown table.
 pub(super) fn print(plan: &Plan, rows: &[Row]) {
     println!("{}\n", describe());
-    let heads = heads(plan);
-    println!("| {} |\n|{}", heads.join(" | "), " --- |".repeat(heads.len()));
+    let headers = headers(plan);
+    println!("| {} |\n|{}", headers.join(" | "), " --- |".repeat(headers.len()));
     rows.iter().for_each(|row| println!("| {} |", cells(row).join(" | ")));
-    let demands: Vec<bool> = rows.iter().flat_map(Row::demands).collect();
-    println!("\n{} of {} demands are met.", demands.iter().filter(|met| **met).count(), demands.len());
+    let targets: Vec<bool> = rows.iter().flat_map(Row::targets).collect();
+    println!("\n{} of {} targets are met.", targets.iter().filter(|met| **met).count(), targets.len());
 }
 
-fn heads(plan: &Plan) -> [String; 8] {
+fn headers(plan: &Plan) -> [String; 8] {
     [
-        "busy processes for each core".to_owned(),
-        "changes of leader".to_owned(),
+        "busy processes per core".to_owned(),
+        "leader changes".to_owned(),
         "etcd's".to_owned(),
         "longest gap in writes".to_owned(),
         "etcd's".to_owned(),
@@ -38,17 +38,17 @@ fn heads(plan: &Plan) -> [String; 8] {
 }
 
 fn cells(row: &Row) -> [String; 8] {
-    let etcd = |show: fn(Store) -> String| row.etcd.map_or("-".to_owned(), show);
-    let demand = row.etcd.zip(row.is_steady()).map(|(etcd, met)| format!(" (≤ {} {})", etcd.changes, mark(met)));
-    let rollout = row.rollout.map_or("did not end".to_owned(), seconds);
+    let etcd = |show: fn(StoreResult) -> String| row.etcd.map_or("-".to_owned(), show);
+    let target = row.etcd.zip(row.is_steady()).map(|(etcd, met)| format!(" (≤ {} {})", etcd.leader_changes, mark(met)));
+    let rollout = row.rollout.map_or("did not finish".to_owned(), seconds);
     [
         row.processes.to_string(),
-        format!("{}{}", row.ours.changes, demand.unwrap_or_default()),
-        etcd(|etcd| etcd.changes.to_string()),
-        seconds(row.ours.gap),
+        format!("{}{}", row.xebec.leader_changes, target.unwrap_or_default()),
+        etcd(|etcd| etcd.leader_changes.to_string()),
+        seconds(row.xebec.gap),
         etcd(|etcd| seconds(etcd.gap)),
         format!("{rollout} {}", mark(row.rollout.is_some())),
-        format!("{} {}", row.lost, mark(row.lost == 0)),
+        format!("{} {}", row.not_ready, mark(row.not_ready == 0)),
         format!("{:.1}", row.load_average),
     ]
 }
@@ -66,13 +66,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_demand_that_is_not_met_is_said() {
-        let store = |changes: u64, millis: u64| Store { changes, gap: Duration::from_millis(millis) };
-        let (ours, etcd) = (store(2, 1300), Some(store(0, 300)));
-        let row = Row { processes: 8, ours, etcd, rollout: None, lost: 0, load_average: 17.5 };
-        let shown = ["8", "2 (≤ 0 ✗)", "0", "1.3 s", "0.3 s", "did not end ✗", "0 ✓", "17.5"];
-        assert_eq!(cells(&row), shown);
-        let alone = Row { etcd: None, rollout: Some(Duration::from_secs(9)), ..row };
-        assert_eq!(cells(&alone)[1..6], ["2", "-", "1.3 s", "-", "9.0 s ✓"]);
+    fn missed_targets_are_marked() {
+        let store =
+            |changes: u64, millis: u64| StoreResult { leader_changes: changes, gap: Duration::from_millis(millis) };
+        let (xebec, etcd) = (store(2, 1300), Some(store(0, 300)));
+        let row = Row { processes: 8, xebec, etcd, rollout: None, not_ready: 0, load_average: 17.5 };
+        let expected = ["8", "2 (≤ 0 ✗)", "0", "1.3 s", "0.3 s", "did not finish ✗", "0 ✓", "17.5"];
+        assert_eq!(cells(&row), expected);
+        let without_etcd = Row { etcd: None, rollout: Some(Duration::from_secs(9)), ..row };
+        assert_eq!(cells(&without_etcd)[1..6], ["2", "-", "1.3 s", "-", "9.0 s ✓"]);
     }
 }

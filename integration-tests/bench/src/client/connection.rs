@@ -1,4 +1,4 @@
-//! A connection and its calls.
+//! gRPC calls over one HTTP/2 connection.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,35 +13,26 @@ use tokio::time::timeout;
 
 use crate::wire::{FrameError, frames};
 
-/// A call that takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(15);
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const WINDOW: u32 = 8 << 20;
 
-/// Why a call gave no answer.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// No connection.
     #[error("cannot connect")]
     Connect(#[from] std::io::Error),
-    /// The connection failed.
     #[error("the connection failed")]
     Transport(#[from] h2::Error),
-    /// The server's status.
+    /// The server returned a gRPC error status.
     #[error("status {code}: {text}")]
-    Status {
-        /// gRPC's code.
-        code: u16,
-        /// In words.
-        text: String,
-    },
-    /// The server does not speak as agreed.
+    Status { code: u16, text: String },
+    /// The server violated the protocol.
     #[error("the server sent {0}")]
     Protocol(&'static str),
-    /// The answer is not the expected message.
-    #[error("the answer cannot be read")]
+    /// The response is not the expected message.
+    #[error("cannot decode the response")]
     Frame(#[from] FrameError),
-    /// It took too long.
-    #[error("no answer within {PATIENCE:?}")]
+    #[error("no response within {CALL_TIMEOUT:?}")]
     Timeout,
 }
 
@@ -53,9 +44,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects.
     pub async fn open(address: SocketAddr) -> Result<Connection, CallError> {
-        timeout(PATIENCE, Connection::connect(address)).await.map_err(|_| CallError::Timeout)?
+        timeout(CALL_TIMEOUT, Connection::connect(address)).await.map_err(|_| CallError::Timeout)?
     }
 
     async fn connect(address: SocketAddr) -> Result<Connection, CallError> {
@@ -66,33 +56,33 @@ impl Connection {
         let (requests, connection) = builder.handshake(stream).await?;
         tokio::spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!(%error, %address, "a connection ended");
+                tracing::debug!(%error, %address, "connection closed with an error");
             }
         });
         Ok(Connection { requests, address })
     }
 
-    /// One question, one answer.
-    pub async fn call<Q: Message, A: Message + Default>(&self, route: &str, question: &Q) -> Result<A, CallError> {
-        timeout(PATIENCE, self.ask(route, question)).await.map_err(|_| CallError::Timeout)?
+    /// Makes a unary call.
+    pub async fn call<Q: Message, A: Message + Default>(&self, route: &str, request: &Q) -> Result<A, CallError> {
+        timeout(CALL_TIMEOUT, self.unary(route, request)).await.map_err(|_| CallError::Timeout)?
     }
 
-    async fn ask<Q: Message, A: Message + Default>(&self, route: &str, question: &Q) -> Result<A, CallError> {
-        let (response, mut sending) = self.begin(route).await?;
-        sending.send_data(frames::frame(question), true)?;
-        let mut body = accepted(response).await?;
+    async fn unary<Q: Message, A: Message + Default>(&self, route: &str, request: &Q) -> Result<A, CallError> {
+        let (response, mut send_stream) = self.open_stream(route).await?;
+        send_stream.send_data(frames::frame(request), true)?;
+        let mut body = response_body(response).await?;
         let mut received = BytesMut::new();
         while let Some(data) = body.data().await {
-            absorb(&mut body, &mut received, &data?)?;
+            buffer_data(&mut body, &mut received, &data?)?;
         }
-        check(body.trailers().await?.as_ref())?;
-        frames::take(&mut received)?.ok_or(CallError::Protocol("half an answer"))
+        check_status(body.trailers().await?.as_ref())?;
+        frames::take(&mut received)?.ok_or(CallError::Protocol("an incomplete response"))
     }
 
     /// Opens a stream.
-    pub(super) async fn begin(&self, route: &str) -> Result<(ResponseFuture, SendStream<Bytes>), CallError> {
+    pub(super) async fn open_stream(&self, route: &str) -> Result<(ResponseFuture, SendStream<Bytes>), CallError> {
         let uri = Uri::builder().scheme("http").authority(self.address.to_string()).path_and_query(route);
-        let uri = uri.build().map_err(|_| CallError::Protocol("an address that is none"))?;
+        let uri = uri.build().map_err(|_| CallError::Protocol("an invalid address"))?;
         let mut request = Request::new(());
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
@@ -105,24 +95,24 @@ impl Connection {
     }
 }
 
-/// The body of an answer whose head is good.
-pub(super) async fn accepted(response: ResponseFuture) -> Result<RecvStream, CallError> {
+/// Checks the response headers and returns the body.
+pub(super) async fn response_body(response: ResponseFuture) -> Result<RecvStream, CallError> {
     let response = response.await?;
     if !response.status().is_success() {
         return Err(CallError::Protocol("an HTTP error"));
     }
-    check(Some(response.headers()))?;
+    check_status(Some(response.headers()))?;
     Ok(response.into_body())
 }
 
-/// Keeps what came, and lets the server send as much again.
-pub(super) fn absorb(body: &mut RecvStream, received: &mut BytesMut, data: &Bytes) -> Result<(), CallError> {
+/// Buffers the received data and releases its flow-control capacity.
+pub(super) fn buffer_data(body: &mut RecvStream, received: &mut BytesMut, data: &Bytes) -> Result<(), CallError> {
     received.extend_from_slice(data);
     Ok(body.flow_control().release_capacity(data.len())?)
 }
 
-/// The status, where one stands.
-pub(super) fn check(headers: Option<&HeaderMap>) -> Result<(), CallError> {
+/// Fails if the headers carry a `grpc-status` other than OK.
+pub(super) fn check_status(headers: Option<&HeaderMap>) -> Result<(), CallError> {
     let Some(code) = headers.and_then(|headers| headers.get("grpc-status")) else { return Ok(()) };
     match code.to_str().ok().and_then(|code| code.parse().ok()) {
         Some(0) => Ok(()),

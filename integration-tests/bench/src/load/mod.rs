@@ -1,22 +1,24 @@
-//! What is asked of a cluster, and what came of it.
+//! The workloads of the store benchmark and their results.
 //!
-//! Clients are closed loops: each has one request under way. They are spread over the members evenly. Whatever a
-//! store answers is checked; a wrong or missing value ends the run.
+//! Clients run in a closed loop, each with one request in flight, and are spread evenly over the members. Every
+//! response is verified; a wrong or missing value aborts the run.
 
+mod clients;
 mod data;
-mod figures;
-mod fleet;
 mod gets;
 mod puts;
 mod ranges;
+mod stats;
 mod watchers;
 
+pub use clients::{ClientPool, RunDuration};
+pub(crate) use clients::{Clock, Tally};
 pub use data::{KeySpace, fill, verify};
-pub use figures::Figures;
-pub(crate) use figures::micros;
-pub(crate) use fleet::{Clock, Tally};
-pub use fleet::{Fleet, Span};
 pub use gets::gets;
 pub use puts::puts;
 pub use ranges::ranges;
+pub use stats::RunStats;
+pub(crate) use stats::micros;
 pub use watchers::{WatchResult, watchers};
+
+pub use crate::compat::deprecated_load_aliases::*;

@@ -1,4 +1,4 @@
-//! Durable writes: each client overwrites keys of its own, one after another.
+//! The put workload: each client durably overwrites its own keys, one after another.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -6,33 +6,33 @@ use anyhow::{Context, Result, ensure};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::fleet::{Clock, Tally};
-use super::{Figures, Fleet, KeySpace, Span, verify};
+use super::clients::{Clock, Tally};
+use super::{ClientPool, KeySpace, RunDuration, RunStats, verify};
 use crate::client::Connection;
 
-/// So many numbers belong to one run: no two write the same value to a key.
-const NUMBERS: u64 = 1 << 32;
+/// Write numbers reserved for each run, so that no two runs write the same value to a key.
+const WRITES_PER_RUN: u64 = 1 << 32;
 
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
-/// Writes for a while, then reads everything back.
-pub async fn puts(fleet: &Fleet, space: &KeySpace, span: Span) -> Result<Figures> {
+/// Writes keys for the duration of `span`, then reads everything back.
+pub async fn puts(pool: &ClientPool, space: &KeySpace, span: RunDuration) -> Result<RunStats> {
     let mut clients = JoinSet::new();
-    let first = RUNS.fetch_add(1, Ordering::Relaxed) * NUMBERS;
-    for client in 0..fleet.clients() {
-        let slots = (client..space.keys.max(fleet.clients())).step_by(fleet.clients()).collect();
-        let writer = Writer { connection: fleet.connection(client).clone(), space: space.clone(), slots, first };
+    let first = RUNS.fetch_add(1, Ordering::Relaxed) * WRITES_PER_RUN;
+    for client in 0..pool.clients() {
+        let slots = (client..space.keys.max(pool.clients())).step_by(pool.clients()).collect();
+        let writer = Writer { connection: pool.connection(client).clone(), space: space.clone(), slots, first };
         clients.spawn(writer.write(span.clock()));
     }
-    let mut last = vec![None; space.keys.max(fleet.clients())];
+    let mut last = vec![None; space.keys.max(pool.clients())];
     let mut tallies = Vec::new();
     while let Some(client) = clients.join_next().await {
-        let written = client.context("a client")??;
+        let written = client.context("client task failed")??;
         tallies.push(written.tally);
         written.last.into_iter().for_each(|(slot, write)| last[slot] = Some(write));
     }
-    verify(fleet, space, &last).await?;
-    Ok(span.figures(tallies))
+    verify(pool, space, &last).await?;
+    Ok(span.stats(tallies))
 }
 
 struct Writer {
@@ -52,15 +52,15 @@ impl Writer {
     async fn write(self, mut clock: Clock) -> Result<WriterResult> {
         let mut last = vec![None; self.slots.len()];
         let (mut write, mut newest) = (self.first, 0);
-        while clock.runs() {
-            let place = (write - self.first) as usize % self.slots.len();
-            let slot = self.slots[place];
+        while clock.is_running() {
+            let index = (write - self.first) as usize % self.slots.len();
+            let slot = self.slots[index];
             let start = Instant::now();
             let revision = self.connection.put(self.space.key(slot), self.space.value(slot, write)).await?;
-            clock.note(start);
+            clock.record(start);
             ensure!(revision > newest, "a later write has revision {revision}, an earlier one had {newest}");
             newest = revision;
-            last[place] = Some(write);
+            last[index] = Some(write);
             write += 1;
         }
         let last = self.slots.iter().zip(last).filter_map(|(slot, last)| Some((*slot, last?))).collect();

@@ -1,34 +1,34 @@
-//! Reads of all keys of a prefix at once.
+//! The range workload: reads all keys with a prefix in one request.
 
 use anyhow::{Context, Result, ensure};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::fleet::{Clock, Tally};
-use super::{Figures, Fleet, KeySpace, Span};
+use super::clients::{Clock, Tally};
+use super::{ClientPool, KeySpace, RunDuration, RunStats};
 use crate::client::{Connection, prefix_request};
 
-/// Lists the whole key space for a while, linearizably.
-pub async fn ranges(fleet: &Fleet, space: &KeySpace, span: Span) -> Result<Figures> {
+/// Lists the whole key space linearizably for the duration of `span`.
+pub async fn ranges(pool: &ClientPool, space: &KeySpace, span: RunDuration) -> Result<RunStats> {
     let mut clients = JoinSet::new();
-    for client in 0..fleet.clients() {
-        clients.spawn(list(fleet.connection(client).clone(), space.clone(), span.clock()));
+    for client in 0..pool.clients() {
+        clients.spawn(list(pool.connection(client).clone(), space.clone(), span.clock()));
     }
     let mut tallies = Vec::new();
     while let Some(client) = clients.join_next().await {
-        tallies.push(client.context("a client")??);
+        tallies.push(client.context("client task failed")??);
     }
-    Ok(span.figures(tallies))
+    Ok(span.stats(tallies))
 }
 
 async fn list(connection: Connection, space: KeySpace, mut clock: Clock) -> Result<Tally> {
     let request = prefix_request(&space.prefix);
-    while clock.runs() {
+    while clock.is_running() {
         let start = Instant::now();
-        let answer = connection.range(&request).await?;
-        clock.note(start);
-        ensure!(answer.kvs.len() == space.keys, "{} keys of {} came", answer.kvs.len(), space.keys);
-        answer.kvs.iter().enumerate().try_for_each(|(slot, kv)| space.check(slot, 0, Some(kv)))?;
+        let response = connection.range(&request).await?;
+        clock.record(start);
+        ensure!(response.kvs.len() == space.keys, "received {} of {} keys", response.kvs.len(), space.keys);
+        response.kvs.iter().enumerate().try_for_each(|(slot, kv)| space.check(slot, 0, Some(kv)))?;
     }
     Ok(clock.tally())
 }

@@ -1,7 +1,6 @@
-//! Many watchers of one prefix: every event to everybody, in order, without gaps.
+//! The watch workload: many watchers of one prefix. Every watcher must receive every event, in order and without gaps.
 //!
-//! First a burst, which tells how many events a second get through; then single writes at a steady pace, which tell
-//! how long one takes to everybody.
+//! A burst of writes measures event throughput; then single writes at a steady rate measure delivery latency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,72 +12,71 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, timeout};
 
-use super::figures::{Figures, micros};
-use super::{Fleet, KeySpace};
+use super::stats::{RunStats, micros};
+use super::{ClientPool, KeySpace};
 use crate::client::Watcher;
 
-/// Writes under way in the burst.
+/// Concurrent writes during the burst.
 const WRITERS: usize = 8;
-/// Between two writes of the steady part.
-const PACE: Duration = Duration::from_millis(40);
-/// A watcher that hears nothing for so long, while there is something to hear, has a gap.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Interval between writes in the steady phase.
+const WRITE_INTERVAL: Duration = Duration::from_millis(40);
+/// A watcher that receives nothing for this long while events are outstanding has missed events.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What watchers saw.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct WatchResult {
-    /// Of the burst: all watchers' events, a second. Its quantiles are 0.
-    pub burst: Figures,
-    /// Of the steady part: from the write's sending to each watcher's hearing of it.
-    pub steady: Figures,
+    /// Events per second over all watchers during the burst. The quantiles are 0.
+    pub burst: RunStats,
+    /// Latency from sending a write to its delivery to each watcher, in the steady phase.
+    pub steady: RunStats,
 }
 
-/// Sends `burst` writes at once and `steady` ones in turn to as many watchers as the fleet has clients. A gap, a
-/// repetition or a wrong value is an error.
-pub async fn watchers(fleet: &Fleet, space: &KeySpace, burst: usize, steady: usize) -> Result<WatchResult> {
-    let watches = (0..fleet.clients()).map(|client| fleet.connection(client).watch(&space.prefix, 0));
-    let watches = try_join_all(watches).await.context("begin the watches")?;
+/// Runs one watcher per client and sends `burst` concurrent writes, then `steady` sequential ones. A gap, a duplicate
+/// or a wrong value is an error.
+pub async fn watchers(pool: &ClientPool, space: &KeySpace, burst: usize, steady: usize) -> Result<WatchResult> {
+    let watches = (0..pool.clients()).map(|client| pool.connection(client).watch(&space.prefix, 0));
+    let watches = try_join_all(watches).await.context("start the watches")?;
     let watches: Vec<_> = watches.into_iter().map(|watcher| Arc::new(Mutex::new(watcher))).collect();
     let start = Instant::now();
-    let hearing = hear_all(&watches, space, burst, start);
-    let (heard, ()) = futures::try_join!(hearing, write_burst(fleet, space, burst))?;
-    let burst = Figures::new(vec![0; heard.len()], start.elapsed());
+    let receiving = receive_all(&watches, space, burst, start);
+    let (received, ()) = futures::try_join!(receiving, write_burst(pool, space, burst))?;
+    let burst = RunStats::new(vec![0; received.len()], start.elapsed());
     let start = Instant::now();
-    let hearing = hear_all(&watches, space, steady, start);
-    let (heard, sent) = futures::try_join!(hearing, write_steadily(fleet, space, steady, start))?;
-    let latencies = heard.iter().map(|heard| micros(heard.at.saturating_sub(sent[heard.write]))).collect();
-    Ok(WatchResult { burst, steady: Figures::new(latencies, start.elapsed()) })
+    let receiving = receive_all(&watches, space, steady, start);
+    let (received, sent) = futures::try_join!(receiving, write_steadily(pool, space, steady, start))?;
+    let latencies = received.iter().map(|received| micros(received.at.saturating_sub(sent[received.write]))).collect();
+    Ok(WatchResult { burst, steady: RunStats::new(latencies, start.elapsed()) })
 }
 
-/// A write, as a watcher heard of it.
+/// A write and the time at which a watcher received it.
 struct ObservedWrite {
     write: usize,
     at: Duration,
 }
 
-async fn write_burst(fleet: &Fleet, space: &KeySpace, writes: usize) -> Result<()> {
+async fn write_burst(pool: &ClientPool, space: &KeySpace, writes: usize) -> Result<()> {
     let writers = (0..WRITERS).map(|writer| async move {
         for write in (writer..writes).step_by(WRITERS) {
-            fleet.connection(writer).put(space.key(write), space.value(write, 0)).await?;
+            pool.connection(writer).put(space.key(write), space.value(write, 0)).await?;
         }
         Ok(())
     });
     try_join_all(writers).await.map(drop)
 }
 
-/// Gives when each was sent.
-async fn write_steadily(fleet: &Fleet, space: &KeySpace, writes: usize, start: Instant) -> Result<Vec<Duration>> {
-    let mut pace = interval(PACE);
+/// Returns the time at which each write was sent.
+async fn write_steadily(pool: &ClientPool, space: &KeySpace, writes: usize, start: Instant) -> Result<Vec<Duration>> {
+    let mut ticks = interval(WRITE_INTERVAL);
     let mut sent = Vec::with_capacity(writes);
     for write in 0..writes {
-        pace.tick().await;
+        ticks.tick().await;
         sent.push(start.elapsed());
-        fleet.connection(write).put(space.key(write), space.value(write, 0)).await?;
+        pool.connection(write).put(space.key(write), space.value(write, 0)).await?;
     }
     Ok(sent)
 }
 
-async fn hear_all(
+async fn receive_all(
     watches: &[Arc<Mutex<Watcher>>],
     space: &KeySpace,
     writes: usize,
@@ -86,40 +84,40 @@ async fn hear_all(
 ) -> Result<Vec<ObservedWrite>> {
     let mut clients = JoinSet::new();
     for watcher in watches {
-        clients.spawn(hear(watcher.clone(), space.clone(), writes, start));
+        clients.spawn(receive(watcher.clone(), space.clone(), writes, start));
     }
-    let mut all = Vec::with_capacity(watches.len() * writes);
-    while let Some(heard) = clients.join_next().await {
-        all.extend(heard.context("a watcher")??);
+    let mut latencies = Vec::with_capacity(watches.len() * writes);
+    while let Some(received) = clients.join_next().await {
+        latencies.extend(received.context("watcher task failed")??);
     }
-    Ok(all)
+    Ok(latencies)
 }
 
-/// Hears of each write once, in the order of revisions.
-async fn hear(
+/// Receives each write exactly once, in revision order.
+async fn receive(
     watcher: Arc<Mutex<Watcher>>,
     space: KeySpace,
     writes: usize,
     start: Instant,
 ) -> Result<Vec<ObservedWrite>> {
     let mut watcher = watcher.lock().await;
-    let (mut heard, mut newest) = (Vec::with_capacity(writes), 0);
+    let (mut received, mut newest) = (Vec::with_capacity(writes), 0);
     let mut seen = vec![false; writes];
-    while heard.len() < writes {
-        let next = timeout(PATIENCE, watcher.next()).await.context("a watcher misses events")?;
-        let Some(response) = next? else { bail!("a watch was ended") };
+    while received.len() < writes {
+        let next = timeout(EVENT_TIMEOUT, watcher.next()).await.context("timed out waiting for a watch event")?;
+        let Some(response) = next? else { bail!("the server ended a watch") };
         ensure!(!response.canceled, "a watch was cancelled: {}", response.cancel_reason);
         for event in response.events {
             let kv = event.kv.context("an event without a key")?;
             ensure!(kv.mod_revision > newest, "revision {} comes after {newest}", kv.mod_revision);
             newest = kv.mod_revision;
-            let write = slot(&kv.value).filter(|write| *write < writes).context("an event that nobody caused")?;
+            let write = slot(&kv.value).filter(|write| *write < writes).context("unexpected event")?;
             space.check(write, 0, Some(&kv))?;
-            ensure!(!std::mem::replace(&mut seen[write], true), "the same event came twice");
-            heard.push(ObservedWrite { write, at: start.elapsed() });
+            ensure!(!std::mem::replace(&mut seen[write], true), "the same event was received twice");
+            received.push(ObservedWrite { write, at: start.elapsed() });
         }
     }
-    Ok(heard)
+    Ok(received)
 }
 
 fn slot(value: &Bytes) -> Option<usize> {

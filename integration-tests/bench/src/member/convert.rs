@@ -1,4 +1,4 @@
-//! Between the store's words and etcd's.
+//! Conversions between the store's types and etcd's.
 
 use bytes::Bytes;
 use tonic::Status;
@@ -12,12 +12,12 @@ pub(super) fn header(store: &Store, revision: u64) -> Option<ResponseHeader> {
     Some(ResponseHeader { cluster_id: 1, member_id: 0, revision: signed(revision), raft_term: leadership.term })
 }
 
-/// A negative number means nothing here.
+/// Negative numbers have no meaning here and become 0.
 pub(super) fn unsigned(number: i64) -> u64 {
     u64::try_from(number).unwrap_or_default()
 }
 
-/// Revisions and counts stay far below the sign.
+/// Revisions and counts stay far below `i64::MAX`.
 pub(super) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
@@ -43,7 +43,8 @@ pub(super) fn status(error: &StoreError) -> Status {
     }
 }
 
-/// The keys of a request: one, all from it on (the end is a zero byte), or those before the end.
+/// Converts etcd's key range: a single key (empty end), all keys from `key` on (the end is a zero byte), or those
+/// before the end.
 pub(super) fn keys(key: Bytes, range_end: Bytes) -> KeyRange {
     match &range_end[..] {
         [] => KeyRange::key(&key),

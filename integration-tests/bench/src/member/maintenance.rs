@@ -1,4 +1,4 @@
-//! A member about itself.
+//! etcd's Maintenance service: member status and state hash.
 
 use xebec_store::Store;
 
@@ -7,11 +7,11 @@ use crate::wire::{HashResponse, StatusResponse};
 
 pub(super) fn status(store: &Store) -> StatusResponse {
     let status = store.status();
-    let mut answered = header(store, status.revision);
-    answered.iter_mut().for_each(|header| header.member_id = status.node_id);
+    let mut response_header = header(store, status.revision);
+    response_header.iter_mut().for_each(|header| header.member_id = status.node_id);
     StatusResponse {
-        header: answered,
-        is_learner: !status.votes(),
+        header: response_header,
+        is_learner: !status.is_voter(),
         version: concat!("xebec ", env!("CARGO_PKG_VERSION")).to_owned(),
         db_size: signed(store.state().bytes()),
         leader: status.leadership.leader.unwrap_or_default(),

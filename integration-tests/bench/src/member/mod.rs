@@ -1,10 +1,10 @@
-//! One member of a store as a process of its own, with etcd's face for clients.
+//! One store member as a standalone process, serving etcd's gRPC API.
 
 mod convert;
-mod face;
-mod grow;
+mod grpc;
 mod kv;
 mod maintenance;
+mod membership;
 mod options;
 mod ranges;
 mod tls;
@@ -13,20 +13,21 @@ mod watch;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+pub use options::{MemberAddress, MemberOptions};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
-use xebec_store::{NoObserver, Store, StoreConfig, Tuning, World};
+use xebec_store::{Environment, NoObserver, Store, StoreConfig, Tuning};
 
-pub use options::{MemberOptions, Seat};
+pub use crate::compat::deprecated_member_aliases::*;
 
 /// Runs a member until SIGTERM, SIGINT, or an error.
 pub async fn run(options: MemberOptions) -> Result<()> {
     let config = config(&options).await?;
     let store = Store::open(config).await.context("open the store")?;
     if options.me()?.is_first(&options.members) && !store.is_initialized() {
-        store.initialize().await.context("begin a cluster")?;
+        store.initialize().await.context("initialize the cluster")?;
     }
-    let growing = tokio::spawn(grow::grow(store.clone(), options.members.clone()));
+    let growing = tokio::spawn(membership::add_missing_members(store.clone(), options.members.clone()));
     serve(&options, &store).await?;
     growing.abort();
     store.shutdown().await;
@@ -34,17 +35,19 @@ pub async fn run(options: MemberOptions) -> Result<()> {
 }
 
 async fn config(options: &MemberOptions) -> Result<StoreConfig> {
-    let me = options.me()?;
-    let peer_listener = TcpListener::bind(&me.address).await.with_context(|| format!("listen on {}", me.address))?;
+    let local_member = options.me()?;
+    let peer_listener = TcpListener::bind(&local_member.address)
+        .await
+        .with_context(|| format!("listen on {}", local_member.address))?;
     Ok(StoreConfig {
         has_history: options.has_history || options.data_dir.join("member.json").exists(),
         data_dir: options.data_dir.clone(),
         cluster_id: options.cluster_id.clone(),
-        node_id: me.id,
-        name: me.name(),
-        peer_address: me.address.clone(),
+        node_id: local_member.id,
+        name: local_member.name(),
+        peer_address: local_member.address.clone(),
         api_address: options.client_address.to_string(),
-        world: World::real(peer_listener, tls::peer_tls(&options.tls_dir)?),
+        world: Environment::real(peer_listener, tls::peer_tls(&options.tls_dir)?),
         observer: Arc::new(NoObserver),
         tuning: Tuning::default(),
     })
@@ -55,7 +58,7 @@ async fn serve(options: &MemberOptions, store: &Store) -> Result<()> {
     let listener = TcpListener::bind(address).await.with_context(|| format!("listen on {address}"))?;
     let mut terminate = signal(SignalKind::terminate()).context("wait for SIGTERM")?;
     tokio::select! {
-        served = face::serve(listener, store.clone()) => served,
+        served = grpc::serve(listener, store.clone()) => served,
         _ = terminate.recv() => Ok(()),
         interrupted = tokio::signal::ctrl_c() => interrupted.context("wait for SIGINT"),
     }

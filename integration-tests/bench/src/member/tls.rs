@@ -1,4 +1,4 @@
-//! The peers' certificates, from files.
+//! Loads the peer certificates from files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use xebec_store::PeerTls;
 
-/// Both directions, from `ca.pem`, `leaf.pem` and `key.pem`.
+/// Builds the server and client configurations from `ca.pem`, `leaf.pem` and `key.pem`.
 pub(super) fn peer_tls(dir: &Path) -> Result<PeerTls> {
     let ca = certificate(&dir.join("ca.pem"))?;
     let leaf = certificate(&dir.join("leaf.pem"))?;

@@ -1,4 +1,5 @@
-//! Connections between network namespaces: servers that say one byte or swallow everything, and clients that time them.
+//! TCP traffic between network namespaces: servers that reply with one byte or discard their input, and clients that
+//! time them.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -10,36 +11,37 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::{JoinHandle, spawn_blocking};
 use xebec_integration_tests::hosts::inside;
 
-use crate::load::{Figures, micros};
+use crate::load::{RunStats, micros};
 
-/// For a connection and what is said on it.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// A packet to where nobody answers any more is not waited for.
-const TRY: Duration = Duration::from_millis(50);
-const PAUSE: Duration = Duration::from_micros(500);
-const PIECE: usize = 128 << 10;
+/// Timeout for connecting and for reading the reply.
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
+/// Short, so that polling does not wait on an endpoint that no longer responds.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
+const CHUNK_BYTES: usize = 128 << 10;
 
 /// What a server does with a connection.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Does {
-    /// Says this, and closes it.
-    Say(u8),
-    /// Reads until the client has gone.
-    Swallow,
+pub(super) enum ServerMode {
+    /// Sends this byte and closes the connection.
+    Reply(u8),
+    /// Discards input until the client disconnects.
+    Sink,
 }
 
-/// A server that answers until it is dropped.
+/// A server that runs until it is dropped.
 pub(super) struct Server(JoinHandle<()>);
 
 impl Server {
     /// Must be called within a runtime.
-    pub(super) fn start(namespace: &Path, at: SocketAddr, does: Does) -> Result<Server> {
-        let listener = inside(namespace, || TcpListener::bind(at).with_context(|| format!("listen at {at}")))?;
+    pub(super) fn start(namespace: &Path, address: SocketAddr, mode: ServerMode) -> Result<Server> {
+        let listener =
+            inside(namespace, || TcpListener::bind(address).with_context(|| format!("listen on {address}")))?;
         listener.set_nonblocking(true).context("listen")?;
         let listener = tokio::net::TcpListener::from_std(listener).context("listen")?;
         Ok(Server(tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(serve(stream, does));
+                tokio::spawn(serve(stream, mode));
             }
         })))
     }
@@ -51,13 +53,13 @@ impl Drop for Server {
     }
 }
 
-async fn serve(mut stream: tokio::net::TcpStream, does: Does) {
-    let done = match does {
-        Does::Say(byte) => stream.write_all(&[byte]).await,
-        Does::Swallow => {
-            let mut piece = vec![0; PIECE];
+async fn serve(mut stream: tokio::net::TcpStream, mode: ServerMode) {
+    let result = match mode {
+        ServerMode::Reply(byte) => stream.write_all(&[byte]).await,
+        ServerMode::Sink => {
+            let mut chunk = vec![0; CHUNK_BYTES];
             loop {
-                match stream.read(&mut piece).await {
+                match stream.read(&mut chunk).await {
                     Ok(0) => break Ok(()),
                     Ok(_) => {}
                     Err(error) => break Err(error),
@@ -65,13 +67,13 @@ async fn serve(mut stream: tokio::net::TcpStream, does: Does) {
             }
         }
     };
-    if let Err(error) = done {
-        tracing::debug!(%error, "a client has gone");
+    if let Err(error) = result {
+        tracing::debug!(%error, "client disconnected");
     }
 }
 
-/// Works in a namespace, on a thread that may wait.
-pub(super) async fn within<T: Send + 'static>(
+/// Runs `work` in a network namespace, on a blocking thread.
+pub(super) async fn in_namespace<T: Send + 'static>(
     namespace: &Path,
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
@@ -79,63 +81,68 @@ pub(super) async fn within<T: Send + 'static>(
     spawn_blocking(move || inside(&namespace, work)).await.context("a client panicked")?
 }
 
-/// Megabytes a second over one connection.
+/// Measures megabytes per second over one connection.
 pub(super) async fn throughput(from: &Path, to: SocketAddr, time: Duration) -> Result<f64> {
     let send = move || {
-        let (mut stream, piece, mut sent) = (connect(to)?, vec![0; PIECE], 0_u64);
-        let begin = Instant::now();
-        while begin.elapsed() < time {
-            stream.write_all(&piece).with_context(|| format!("send to {to}"))?;
-            sent += PIECE as u64;
+        let (mut stream, chunk, mut sent) = (connect(to)?, vec![0; CHUNK_BYTES], 0_u64);
+        let start = Instant::now();
+        while start.elapsed() < time {
+            stream.write_all(&chunk).with_context(|| format!("send to {to}"))?;
+            sent += CHUNK_BYTES as u64;
         }
-        anyhow::Ok(crate::report::megabytes(sent) / begin.elapsed().as_secs_f64())
+        anyhow::Ok(crate::report::megabytes(sent) / start.elapsed().as_secs_f64())
     };
-    within(from, send).await
+    in_namespace(from, send).await
 }
 
-/// One new connection after the other, to each of these in turn, until its server has said something.
-pub(super) async fn connections(from: &Path, to: Vec<SocketAddr>, count: usize) -> Result<Figures> {
-    let ask = move || {
-        let (begin, mut took) = (Instant::now(), Vec::with_capacity(count));
+/// Opens `count` connections sequentially, cycling through `to`, and times each until the server's reply.
+pub(super) async fn connections(from: &Path, to: Vec<SocketAddr>, count: usize) -> Result<RunStats> {
+    let measure = move || {
+        let (start, mut latencies) = (Instant::now(), Vec::with_capacity(count));
         for to in to.iter().cycle().take(count) {
             let sent = Instant::now();
-            hear(*to, PATIENCE)?;
-            took.push(micros(sent.elapsed()));
+            read_reply(*to, IO_TIMEOUT)?;
+            latencies.push(micros(sent.elapsed()));
         }
-        ensure!(took.len() == count, "there is nobody to connect to");
-        anyhow::Ok(Figures::new(took, begin.elapsed()))
+        ensure!(latencies.len() == count, "no addresses to connect to");
+        anyhow::Ok(RunStats::new(latencies, start.elapsed()))
     };
-    within(from, ask).await
+    in_namespace(from, measure).await
 }
 
-/// Asks again and again until this is said; gives when it was.
-pub(super) async fn until_said(from: &Path, to: SocketAddr, wanted: u8, patience: Duration) -> Result<Instant> {
-    let is_said = move || Ok(hear(to, TRY).is_ok_and(|said| said == wanted));
-    within(from, move || until(is_said, patience, &format!("{to} does not lead to the new endpoint"))).await
+/// Polls until the server replies with `wanted` and returns that instant.
+pub(super) async fn wait_for_reply(from: &Path, to: SocketAddr, wanted: u8, timeout: Duration) -> Result<Instant> {
+    let has_replied = move || Ok(read_reply(to, ATTEMPT_TIMEOUT).is_ok_and(|reply| reply == wanted));
+    in_namespace(from, move || poll_until(has_replied, timeout, &format!("{to} does not route to the new endpoint")))
+        .await
 }
 
-/// Looks again and again until it is so, and gives when it was; else `complaint` says what is not.
-pub(super) fn until(mut is_so: impl FnMut() -> Result<bool>, patience: Duration, complaint: &str) -> Result<Instant> {
-    let begin = Instant::now();
-    while begin.elapsed() < patience {
-        if is_so()? {
+/// Polls until the condition holds and returns that instant. On timeout, fails with `failure_message`.
+pub(super) fn poll_until(
+    mut condition: impl FnMut() -> Result<bool>,
+    timeout: Duration,
+    failure_message: &str,
+) -> Result<Instant> {
+    let start = Instant::now();
+    while start.elapsed() < timeout {
+        if condition()? {
             return Ok(Instant::now());
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
-    bail!("{complaint} within {patience:?}")
+    bail!("{failure_message} within {timeout:?}")
 }
 
 fn connect(to: SocketAddr) -> Result<TcpStream> {
-    TcpStream::connect_timeout(&to, PATIENCE).with_context(|| format!("connect to {to}"))
+    TcpStream::connect_timeout(&to, IO_TIMEOUT).with_context(|| format!("connect to {to}"))
 }
 
-fn hear(to: SocketAddr, patience: Duration) -> Result<u8> {
-    let mut stream = TcpStream::connect_timeout(&to, patience).with_context(|| format!("connect to {to}"))?;
-    stream.set_read_timeout(Some(patience)).context("set a deadline")?;
-    let mut said = [0];
-    stream.read_exact(&mut said).with_context(|| format!("listen to {to}"))?;
-    Ok(said[0])
+fn read_reply(to: SocketAddr, timeout: Duration) -> Result<u8> {
+    let mut stream = TcpStream::connect_timeout(&to, timeout).with_context(|| format!("connect to {to}"))?;
+    stream.set_read_timeout(Some(timeout)).context("set the read timeout")?;
+    let mut reply = [0];
+    stream.read_exact(&mut reply).with_context(|| format!("read from {to}"))?;
+    Ok(reply[0])
 }
 
 #[cfg(test)]
@@ -143,10 +150,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_a_server_says_is_heard() {
+    async fn client_reads_the_reply_byte() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(async move { serve(listener.accept().await.unwrap().0, Does::Say(7)).await });
-        assert_eq!(spawn_blocking(move || hear(address, PATIENCE)).await.unwrap().unwrap(), 7);
+        tokio::spawn(async move { serve(listener.accept().await.unwrap().0, ServerMode::Reply(7)).await });
+        assert_eq!(spawn_blocking(move || read_reply(address, IO_TIMEOUT)).await.unwrap().unwrap(), 7);
     }
 }

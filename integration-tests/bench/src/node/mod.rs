@@ -1,13 +1,13 @@
-//! The start of pods and pulls of images beside containerd's own CRI plugin, on the same containerd.
+//! Benchmarks pod startup and image pulls against containerd's CRI plugin, on the same containerd.
 //!
 //! ```text
-//!              ┌─ pods ── API ──► master ──► agent ──┐
-//!  turns, rows ┤                                     ├─► containerd ──► registry, a large image
-//!              └─ cri ──────────────► CRI plugin ────┘        ctr ─┘
+//!               ┌─ pods ── API ──► master ──► agent ──┐
+//!  rounds, rows ┤                                     ├─► containerd ──► registry, a large image
+//!               └─ cri ──────────────► CRI plugin ────┘        ctr ─┘
 //! ```
 //!
-//! Agent, containerd and registry are on a host of their own, which is a network namespace. The plugin is asked as a kubelet asks it; ours
-//! are created over the API, so their time has the master's part in it.
+//! The agent, containerd and the registry run on their own host, a network namespace. The plugin is called as a kubelet
+//! would call it; Xebec's pods are created through the API, so their times include the master's work.
 
 mod containerd;
 mod cri;
@@ -21,81 +21,83 @@ use anyhow::{Context, Result};
 use clap::Args;
 use tokio::time::sleep;
 use xebec_integration_tests::artifacts::Artifacts;
-use xebec_integration_tests::cluster::{Cluster, START};
+use xebec_integration_tests::cluster::{Cluster, START_TIMEOUT};
 use xebec_integration_tests::plans;
 
-use crate::api::administrator::administrator;
+use crate::api::administrator::admin_tls_config;
 use crate::api::client::Connection;
-use crate::load::Figures;
-use crate::report::figure::{self, Figure};
+use crate::load::RunStats;
 use crate::report::machine::load_average;
+use crate::report::measurement::{self, Measurement};
 use crate::report::row::{Column, Goal, Row, Value};
 use crate::report::{megabytes, table};
 use crate::rig::Usage;
 use containerd::Containerd;
 use cri::Cri;
-use pods::{Pods, Started};
+use pods::{Pods, StartupTimes};
 use registry::Registry;
 
-/// Time for an agent to put its house in order before its memory is looked at.
-const SETTLE: Duration = Duration::from_secs(10);
-/// containerd's namespace for our pods.
-const OURS: &str = "xebec";
+/// Time for the agent to finish background work before its memory is measured.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
+/// The containerd namespace of Xebec's pods.
+const XEBEC_NAMESPACE: &str = "xebec";
 
-/// What is chosen on the command line.
+/// Command-line options.
 #[derive(Args, Clone, Debug)]
 pub struct Plan {
-    /// Turns of each
+    /// Number of rounds
     #[arg(long, default_value_t = 3)]
     pub rounds: usize,
-    /// Pods of a turn that are started one after the other
+    /// Pods started sequentially in each round
     #[arg(long, default_value_t = 20)]
     pub singles: usize,
-    /// Pods of a turn that are started at once
+    /// Pods started concurrently in each round
     #[arg(long, default_value_t = 50)]
     pub at_once: usize,
-    /// Megabytes of files in the image that is pulled
+    /// Size of the files in the pulled image, in megabytes
     #[arg(long, default_value_t = 1024)]
     pub megabytes: u64,
 }
 
-/// Runs the plan: prints as it goes, and tables at the end. Gives how many demands are not met. The runtime needs several threads: one
-/// waits for programs that pull from the registry here.
+/// Runs the plan, printing results as they complete and tables at the end. Returns the number of missed targets.
+/// Requires a multi-threaded runtime: one thread blocks on processes that pull from the in-process registry.
 pub async fn compare(plan: &Plan, artifacts: Artifacts) -> Result<usize> {
     let mut cluster = Cluster::prepare(plans::node(), artifacts)?;
-    let played = play(plan, &mut cluster).await;
-    cluster.leave(&|said| eprintln!("{said}"));
-    let (figures, rows) = played?;
-    figure::print(&figures);
-    // The last one is beside `ctr`, the others are beside the plugin.
-    let (beside_cri, beside_ctr) = rows.split_at(rows.len() - 1);
-    [beside_cri, beside_ctr].into_iter().for_each(table::print);
+    let result = run(plan, &mut cluster).await;
+    cluster.save_logs_and_stop(&|message| eprintln!("{message}"));
+    let (figures, rows) = result?;
+    measurement::print(&figures);
+    // The last row compares with `ctr`, the others with the CRI plugin.
+    let (cri_rows, ctr_rows) = rows.split_at(rows.len() - 1);
+    [cri_rows, ctr_rows].into_iter().for_each(table::print);
     Ok(table::missed(&rows))
 }
 
-/// What is alone, and what is beside others.
-async fn play(plan: &Plan, cluster: &mut Cluster) -> Result<(Vec<Figure>, Vec<Row>)> {
+/// Returns the standalone results and the comparison rows.
+async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<(Vec<Measurement>, Vec<Row>)> {
     let mut node = Node::start(plan, cluster).await?;
-    let (mut singles, mut at_once) = (Turns::default(), Turns::default());
-    let mut for_each_pod = Vec::new();
+    let (mut singles, mut at_once) = (Rounds::default(), Rounds::default());
+    let mut memory_per_pod = Vec::new();
     for _ in 0..plan.rounds.max(1) {
-        singles.add(node.one_by_one(plan.singles).await.context("start single pods")?);
-        let (ours, theirs, memory) = node.at_once(plan.at_once).await.context("start pods at once")?;
-        at_once.add((ours, theirs));
-        for_each_pod.push(memory);
+        singles.add(node.start_sequentially(plan.singles).await.context("start single pods")?);
+        let (xebec, baseline, memory) =
+            node.start_concurrently(plan.at_once).await.context("start pods concurrently")?;
+        at_once.add((xebec, baseline));
+        memory_per_pod.push(memory);
     }
     let mut figures = node.idle_memory().await?;
-    let memory = for_each_pod.iter().sum::<f64>() / for_each_pod.len() as f64;
-    figures.push(Figure::new("agent: PSS for each running pod", memory, "kB", None));
-    figures.iter().for_each(figure::print_figure);
-    let mut rows = vec![singles.times("one pod, created to running"), at_once.times("the same, many at once")];
-    rows.push(at_once.rate("pods a second of them"));
+    let memory = memory_per_pod.iter().sum::<f64>() / memory_per_pod.len() as f64;
+    figures.push(Measurement::new("agent: PSS per running pod", memory, "kB", None));
+    figures.iter().for_each(measurement::print_measurement);
+    let mut rows =
+        vec![singles.times("one pod, created to running"), at_once.times("concurrent pods, created to running")];
+    rows.push(at_once.rate("concurrent pods started per second"));
     rows.extend(node.pull(plan).await.context("pull an image")?);
     rows.iter().for_each(table::print_row);
     Ok((figures, rows))
 }
 
-/// What is measured.
+/// The node under test.
 struct Node {
     agent: u32,
     containerd: Containerd,
@@ -116,141 +118,146 @@ impl Node {
         ];
         cluster.add_master()?;
         cluster.add_worker_with(&settings)?;
-        cluster.wait_until_nodes_are_ready(START)?;
-        let connection = Connection::open(cluster.masters[0].api_address(), &administrator(cluster)?).await?;
+        cluster.wait_until_nodes_are_ready(START_TIMEOUT)?;
+        let connection = Connection::open(cluster.masters[0].api_address(), &admin_tls_config(cluster)?).await?;
         let cgroup = format!("/{}-cri", cluster.plan.prefix);
         let cri = Cri::connect(&containerd.socket(), directory.join("cri-logs"), cgroup).await?;
-        let agent = u32::try_from(cluster.workers[0].process()?.pid()).context("a process id")?;
+        let agent = u32::try_from(cluster.workers[0].process()?.pid()).context("invalid process id")?;
         Ok(Node { agent, containerd, pods: Pods::prepare(connection).await?, cri, registry })
     }
 
     fn containerd(&self) -> Result<u32> {
-        u32::try_from(self.containerd.process.pid()).context("a process id")
+        u32::try_from(self.containerd.process.pid()).context("invalid process id")
     }
 
-    /// What an agent uses that has nothing to do.
-    async fn rest(&self) -> Result<Usage> {
-        sleep(SETTLE).await;
+    /// Returns the resource usage of the idle agent.
+    async fn idle_usage(&self) -> Result<Usage> {
+        sleep(SETTLE_TIME).await;
         Usage::of(self.agent)
     }
 
-    /// The memory of the agent and of each of its helper processes, once its pods are gone.
-    async fn idle_memory(&self) -> Result<Vec<Figure>> {
-        let mut processes = vec![("agent".to_owned(), self.rest().await?)];
+    /// Returns the memory of the agent and each of its helper processes after its pods are deleted.
+    async fn idle_memory(&self) -> Result<Vec<Measurement>> {
+        let mut processes = vec![("agent".to_owned(), self.idle_usage().await?)];
         processes.extend(Usage::of_children(self.agent)?);
         let total: Usage = processes.iter().map(|(_, usage)| *usage).sum();
         processes.push(("agent and helpers".to_owned(), total));
-        let figures = |(name, usage): (String, Usage)| {
+        let to_figures = |(name, usage): (String, Usage)| {
             [
-                Figure::new(format!("{name}: PSS after pods have run"), megabytes(usage.proportional), "MB", None),
-                Figure::new(format!("{name}: anonymous part"), megabytes(usage.anonymous), "MB", None),
+                Measurement::new(format!("{name}: PSS after pods have run"), megabytes(usage.proportional), "MB", None),
+                Measurement::new(format!("{name}: anonymous part"), megabytes(usage.anonymous), "MB", None),
             ]
         };
-        Ok(processes.into_iter().flat_map(figures).collect())
+        Ok(processes.into_iter().flat_map(to_figures).collect())
     }
 
-    /// So many pods of ours, and then of the plugin's.
-    async fn one_by_one(&mut self, count: usize) -> Result<(Started, Started)> {
-        let (mut ours, mut theirs) = (Started::default(), Started::default());
+    /// Starts `count` pods sequentially with Xebec, then with the CRI plugin.
+    async fn start_sequentially(&mut self, count: usize) -> Result<(StartupTimes, StartupTimes)> {
+        let (mut xebec, mut baseline) = (StartupTimes::default(), StartupTimes::default());
         for _ in 0..count {
-            ours = ours.and(self.pods.run(1).await?);
+            xebec = xebec.merge(self.pods.run(1).await?);
         }
         self.pods.clear().await?;
         for _ in 0..count {
-            theirs = theirs.and(self.cri.run(1).await?);
+            baseline = baseline.merge(self.cri.run(1).await?);
         }
         self.cri.clear().await?;
-        Ok((ours, theirs))
+        Ok((xebec, baseline))
     }
 
-    /// The same at once; and what the agent takes for each pod, in kilobytes.
-    async fn at_once(&mut self, count: usize) -> Result<(Started, Started, f64)> {
-        let before = self.rest().await?;
-        let ours = self.pods.run(count).await?;
-        let memory = self.rest().await?.proportional.saturating_sub(before.proportional);
+    /// Starts `count` pods concurrently with each. Also returns the agent's memory per pod in kilobytes.
+    async fn start_concurrently(&mut self, count: usize) -> Result<(StartupTimes, StartupTimes, f64)> {
+        let before = self.idle_usage().await?;
+        let xebec = self.pods.run(count).await?;
+        let memory = self.idle_usage().await?.proportional.saturating_sub(before.proportional);
         self.pods.clear().await?;
-        let theirs = self.cri.run(count).await?;
+        let baseline = self.cri.run(count).await?;
         self.cri.clear().await?;
-        Ok((ours, theirs, memory as f64 / 1024.0 / count.max(1) as f64))
+        Ok((xebec, baseline, memory as f64 / 1024.0 / count.max(1) as f64))
     }
 
-    /// Ours count until a pod of the image runs. The last row is beside `ctr`.
+    /// Xebec's time lasts until a pod of the image is running. The last row compares with `ctr`.
     async fn pull(&mut self, plan: &Plan) -> Result<[Row; 3]> {
         let image = Registry::image();
-        let rate = |took: Duration| Value::plain(plan.megabytes as f64 / took.as_secs_f64());
-        let [mut ours, mut cri, mut ctr, mut memory, mut cri_memory] = <[Vec<Value>; 5]>::default();
+        let rate = |elapsed: Duration| Value::plain(plan.megabytes as f64 / elapsed.as_secs_f64());
+        let [mut xebec, mut cri, mut ctr, mut memory, mut cri_memory] = <[Vec<Value>; 5]>::default();
         for _ in 0..plan.rounds.max(1) {
             ctr.push(rate(self.containerd.pull(&image)?));
             self.registry.check_pulled("ctr")?;
             let containerd = [self.containerd()?];
-            let (took, most) = peak(&containerd, self.cri.pull(&image)).await?;
+            let (elapsed, peak_memory) = peak(&containerd, self.cri.pull(&image)).await?;
             self.registry.check_pulled("the CRI plugin")?;
-            cri.push(rate(took));
-            cri_memory.push(most);
+            cri.push(rate(elapsed));
+            cri_memory.push(peak_memory);
             let processes = [containerd[0], self.agent];
-            let (started, most) = peak(&processes, self.pods.run_image(&image, 1)).await?;
+            let (started, peak_memory) = peak(&processes, self.pods.run_image(&image, 1)).await?;
             self.registry.check_pulled("the agent")?;
-            ours.push(rate(started.elapsed));
-            memory.push(most);
+            xebec.push(rate(started.elapsed));
+            memory.push(peak_memory);
             self.pods.clear().await?;
-            self.containerd.remove(OURS, &image)?;
+            self.containerd.remove(XEBEC_NAMESPACE, &image)?;
         }
-        let beside = |other: &str, ours: &[Value], theirs: Vec<Value>| {
-            vec![Column::of("xebec", ours.iter().copied()), Column::of(other, theirs)]
+        let columns = |other: &str, xebec: &[Value], baseline: Vec<Value>| {
+            vec![Column::of("xebec", xebec.iter().copied()), Column::of(other, baseline)]
         };
-        let what = format!("pull of {} MB, with the start of a pod", plan.megabytes);
+        let label = format!("pull of {} MB, with the start of a pod", plan.megabytes);
         Ok([
-            row("peak RSS of containerd and agent for it", "MB", beside("CRI", &memory, cri_memory), Goal::None),
-            row(&what, "MB/s", beside("CRI", &ours, cri), Goal::None),
-            row(&what, "MB/s", beside("ctr", &ours, ctr), Goal::AtLeast(1.0)),
+            row(
+                "peak RSS of containerd and agent during the pull",
+                "MB",
+                columns("CRI", &memory, cri_memory),
+                Goal::None,
+            ),
+            row(&label, "MB/s", columns("CRI", &xebec, cri), Goal::None),
+            row(&label, "MB/s", columns("ctr", &xebec, ctr), Goal::AtLeast(1.0)),
         ])
     }
 }
 
-/// Does it, and gives the most memory that these processes had meanwhile.
+/// Runs `work` and also returns the peak memory of the processes during it.
 async fn peak<T>(processes: &[u32], work: impl Future<Output = Result<T>>) -> Result<(T, Value)> {
-    processes.iter().try_for_each(|process| Usage::forget_peak(*process))?;
-    let done = work.await?;
+    processes.iter().try_for_each(|process| Usage::reset_peak(*process))?;
+    let output = work.await?;
     let used: Usage = processes.iter().map(|process| Usage::of(*process)).sum::<Result<Usage>>()?;
-    Ok((done, Value::plain(megabytes(used.peak))))
+    Ok((output, Value::plain(megabytes(used.peak))))
 }
 
-/// Only the registry of the benchmark is ever asked.
+/// Writes a registry configuration under which only the benchmark's registry is contacted.
 fn write_registries(path: &Path) -> Result<String> {
-    let own = Registry::image();
-    let registry = own.split('/').next().unwrap_or_default();
+    let image = Registry::image();
+    let registry = image.split('/').next().unwrap_or_default();
     let text = format!("mirrors:\n  \"{registry}\": {{endpoint: [\"http://{registry}\"]}}\n  \"*\": {{}}\n");
     std::fs::write(path, text).with_context(|| format!("write {}", path.display()))?;
     Ok(path.display().to_string())
 }
 
-/// What each turn gave, ours first.
+/// The results of each round: Xebec's, then the CRI plugin's.
 #[derive(Default)]
-struct Turns(Vec<(Figures, Figures)>);
+struct Rounds(Vec<(RunStats, RunStats)>);
 
-impl Turns {
-    fn add(&mut self, (ours, theirs): (Started, Started)) {
-        self.0.push((ours.figures(), theirs.figures()));
+impl Rounds {
+    fn add(&mut self, (xebec, baseline): (StartupTimes, StartupTimes)) {
+        self.0.push((xebec.figures(), baseline.figures()));
     }
 
-    fn columns(&self, value: fn(&Figures) -> Value) -> Vec<Column> {
-        let (ours, theirs) =
-            self.0.iter().map(|(ours, theirs)| (value(ours), value(theirs))).unzip::<_, _, Vec<_>, Vec<_>>();
-        vec![Column::of("xebec", ours), Column::of("CRI", theirs)]
+    fn columns(&self, value: fn(&RunStats) -> Value) -> Vec<Column> {
+        let (xebec, baseline) =
+            self.0.iter().map(|(xebec, baseline)| (value(xebec), value(baseline))).unzip::<_, _, Vec<_>, Vec<_>>();
+        vec![Column::of("xebec", xebec), Column::of("CRI", baseline)]
     }
 
-    fn times(&self, what: &str) -> Row {
-        let times = |figures: &Figures| Value { quantiles: Some((figures.p50, figures.p99)), ..Value::default() };
-        row(what, "", self.columns(times), Goal::None)
+    fn times(&self, label: &str) -> Row {
+        let times = |stats: &RunStats| Value { quantiles: Some((stats.p50, stats.p99)), ..Value::default() };
+        row(label, "", self.columns(times), Goal::None)
     }
 
-    fn rate(&self, what: &str) -> Row {
-        row(what, "/s", self.columns(|figures| Value::plain(figures.rate)), Goal::AtLeast(1.8))
+    fn rate(&self, label: &str) -> Row {
+        row(label, "/s", self.columns(|stats| Value::plain(stats.rate)), Goal::AtLeast(1.8))
     }
 }
 
-fn row(what: &str, unit: &'static str, columns: Vec<Column>, goal: Goal) -> Row {
-    Row { load_average: load_average(), ..Row::new(what.to_owned(), unit, columns, goal) }
+fn row(label: &str, unit: &'static str, columns: Vec<Column>, goal: Goal) -> Row {
+    Row { load_average: load_average(), ..Row::new(label.to_owned(), unit, columns, goal) }
 }
 
 #[cfg(test)]
@@ -258,12 +265,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nearly_twice_the_pods_a_second_are_asked_for() {
-        let started = |millis: u64| Started { took: vec![1_000; 9], elapsed: Duration::from_millis(millis) };
-        let missed = |ours: u64, theirs: u64| {
-            let mut turns = Turns::default();
-            turns.add((started(ours), started(theirs)));
-            table::missed(&[turns.rate("pods"), turns.times("one")])
+    fn pod_rate_target_is_1_8_times_the_cri_plugin() {
+        let started = |millis: u64| StartupTimes { latencies: vec![1_000; 9], elapsed: Duration::from_millis(millis) };
+        let missed = |xebec: u64, baseline: u64| {
+            let mut rounds = Rounds::default();
+            rounds.add((started(xebec), started(baseline)));
+            table::missed(&[rounds.rate("pods"), rounds.times("one")])
         };
         assert_eq!((missed(100, 190), missed(100, 170)), (0, 1));
     }

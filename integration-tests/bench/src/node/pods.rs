@@ -1,4 +1,4 @@
-//! Pods of our own, created over the API and watched until they run.
+//! Creates pods through Xebec's API and watches them until they are running.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,85 +11,88 @@ use tokio::time::{Instant, timeout};
 use xebec_integration_tests::images::BUSYBOX;
 use xebec_integration_tests::wait;
 
-use crate::api::administrator::{ask, until_there_can_be_pods};
+use crate::api::administrator::{request, wait_for_default_service_account};
 use crate::api::client::Connection;
-use crate::api::lines::Lines;
-use crate::load::{Figures, micros};
+use crate::api::lines::WatchLines;
+use crate::load::{RunStats, micros};
 
-/// What all of them do.
+/// The command of every pod.
 pub(super) const SLEEP: [&str; 2] = ["sleep", "1000000"];
 const PODS: &str = "/api/v1/namespaces/default/pods";
-/// For pods to run or to be gone. The longest wait for a pull.
-const PATIENCE: Duration = Duration::from_secs(600);
+/// Timeout for pods to start or be deleted. It also bounds the wait for an image pull.
+const POD_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Pods that were started at once.
+/// Timings of a batch of pods that were started concurrently.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Started {
-    /// Microseconds that each took.
-    pub(super) took: Vec<u32>,
-    /// From the first create until the last one ran.
+pub(super) struct StartupTimes {
+    /// Startup latency of each pod, in microseconds.
+    pub(super) latencies: Vec<u32>,
+    /// Time from the first create request until the last pod was running.
     pub(super) elapsed: Duration,
 }
 
-impl Started {
-    /// With others that were started after them.
-    pub(super) fn and(mut self, others: Started) -> Started {
-        self.took.extend(others.took);
-        self.elapsed += others.elapsed;
+impl StartupTimes {
+    /// Appends the timings of a later batch.
+    pub(super) fn merge(mut self, later: StartupTimes) -> StartupTimes {
+        self.latencies.extend(later.latencies);
+        self.elapsed += later.elapsed;
         self
     }
 
-    pub(super) fn figures(&self) -> Figures {
-        Figures::new(self.took.clone(), self.elapsed)
+    pub(super) fn figures(&self) -> RunStats {
+        RunStats::new(self.latencies.clone(), self.elapsed)
     }
 }
 
-/// Those of one cluster.
+/// The benchmark pods of one cluster.
 pub(super) struct Pods {
     connection: Connection,
-    /// So far.
+    /// Number of pods created so far.
     count: usize,
 }
 
 impl Pods {
-    /// Waits until there can be pods.
+    /// Waits until the cluster accepts pods.
     pub(super) async fn prepare(connection: Connection) -> Result<Pods> {
-        until_there_can_be_pods(&connection).await?;
+        wait_for_default_service_account(&connection).await?;
         Ok(Pods { connection, count: 0 })
     }
 
-    /// Starts so many pods at once.
-    pub(super) async fn run(&mut self, count: usize) -> Result<Started> {
+    /// Starts `count` pods concurrently.
+    pub(super) async fn run(&mut self, count: usize) -> Result<StartupTimes> {
         self.run_image(BUSYBOX, count).await
     }
 
-    /// The same with an image that is pulled, if the node has none of this name.
-    pub(super) async fn run_image(&mut self, image: &str, count: usize) -> Result<Started> {
+    /// Starts `count` pods concurrently with `image`, which is pulled unless the node already has it.
+    pub(super) async fn run_image(&mut self, image: &str, count: usize) -> Result<StartupTimes> {
         let names: Vec<String> = (self.count..self.count + count).map(|number| format!("pod-{number}")).collect();
         self.count += count;
-        let list = ask(&self.connection, Method::GET, PODS, &Value::Null).await?;
+        let list = request(&self.connection, Method::GET, PODS, &Value::Null).await?;
         let from = list["metadata"]["resourceVersion"].as_str().and_then(|text| text.parse().ok());
-        let watch = Lines::watch(&self.connection, PODS, from.context("a list has a revision")?).await?;
+        let watch =
+            WatchLines::watch(&self.connection, PODS, from.context("the pod list has no resourceVersion")?).await?;
         let creates = try_join_all(names.iter().map(|name| self.create(name, image)));
-        let running = async { timeout(PATIENCE, running(watch, count)).await.context("not all pods run in time")? };
+        let running = async {
+            timeout(POD_TIMEOUT, running(watch, count)).await.context("timed out waiting for all pods to run")?
+        };
         let (sent, seen) = tokio::try_join!(creates, running)?;
-        started(&names, &sent, &seen)
+        startup_times(&names, &sent, &seen)
     }
 
-    /// Gives when it was sent.
+    /// Returns the time at which the request was sent.
     async fn create(&self, name: &str, image: &str) -> Result<Instant> {
         let sent = Instant::now();
-        ask(&self.connection, Method::POST, PODS, &pod(name, image)).await?;
+        request(&self.connection, Method::POST, PODS, &pod(name, image)).await?;
         Ok(sent)
     }
 
-    /// Deletes all, and waits until they are gone.
+    /// Deletes all pods and waits until they are gone.
     pub(super) async fn clear(&self) -> Result<()> {
-        ask(&self.connection, Method::DELETE, PODS, &Value::Null).await?;
-        wait::until_async("all pods to be deleted", PATIENCE, async || {
-            let left = ask(&self.connection, Method::GET, PODS, &Value::Null).await;
-            let left = left.map_err(|error| wait::PermanentError(format!("{error:#}")))?;
-            ensure!(left["items"].as_array().is_some_and(Vec::is_empty), "some are left");
+        request(&self.connection, Method::DELETE, PODS, &Value::Null).await?;
+        wait::until_async("all pods to be deleted", POD_TIMEOUT, async || {
+            let remaining = request(&self.connection, Method::GET, PODS, &Value::Null).await;
+            let remaining = remaining.map_err(|error| wait::PermanentError(format!("{error:#}")))?;
+            ensure!(remaining["items"].as_array().is_some_and(Vec::is_empty), "some pods still exist");
             Ok(())
         })
         .await
@@ -107,33 +110,37 @@ fn pod(name: &str, image: &str) -> Value {
     })
 }
 
-/// Hears of pods until so many run; gives when each was first seen to.
-async fn running(mut watch: Lines, count: usize) -> Result<BTreeMap<String, Instant>> {
+/// Reads watch events until `count` pods are running. Returns when each was first seen running.
+async fn running(mut watch: WatchLines, count: usize) -> Result<BTreeMap<String, Instant>> {
     let mut seen = BTreeMap::new();
     while seen.len() < count {
-        let line = watch.next().await?.context("a watch ended")?;
-        let event: Value = serde_json::from_slice(&line).context("an event is JSON")?;
-        if let Some(name) = runs(&event["object"]) {
+        let line = watch.next().await?.context("the watch ended unexpectedly")?;
+        let event: Value = serde_json::from_slice(&line).context("parse a watch event")?;
+        if let Some(name) = running_pod_name(&event["object"]) {
             seen.entry(name.to_owned()).or_insert_with(Instant::now);
         }
     }
     Ok(seen)
 }
 
-/// Its name, if the pod runs and is to go on.
-fn runs(pod: &Value) -> Option<&str> {
+/// Returns the pod's name if it is running and not being deleted.
+fn running_pod_name(pod: &Value) -> Option<&str> {
     let metadata = &pod["metadata"];
     let is_running = pod["status"]["phase"] == "Running" && metadata["deletionTimestamp"].is_null();
     metadata["name"].as_str().filter(|_| is_running)
 }
 
-fn started(names: &[String], sent: &[Instant], seen: &BTreeMap<String, Instant>) -> Result<Started> {
-    let ran: Vec<Instant> = names.iter().filter_map(|name| seen.get(name).copied()).collect();
-    ensure!(ran.len() == names.len(), "other pods run than were created");
-    let took = ran.iter().zip(sent).map(|(ran, sent)| micros(ran.saturating_duration_since(*sent))).collect();
-    let (first, last) = (sent.iter().min(), ran.iter().max());
+fn startup_times(names: &[String], sent: &[Instant], seen: &BTreeMap<String, Instant>) -> Result<StartupTimes> {
+    let running_at: Vec<Instant> = names.iter().filter_map(|name| seen.get(name).copied()).collect();
+    ensure!(running_at.len() == names.len(), "the running pods differ from the created pods");
+    let latencies = running_at
+        .iter()
+        .zip(sent)
+        .map(|(running_at, sent)| micros(running_at.saturating_duration_since(*sent)))
+        .collect();
+    let (first, last) = (sent.iter().min(), running_at.iter().max());
     let elapsed = last.zip(first).map(|(last, first)| last.saturating_duration_since(*first));
-    Ok(Started { took, elapsed: elapsed.unwrap_or_default() })
+    Ok(StartupTimes { latencies, elapsed: elapsed.unwrap_or_default() })
 }
 
 #[cfg(test)]
@@ -141,24 +148,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pods_count_from_the_first_create_to_the_last_that_runs() {
-        let begin = Instant::now();
-        let at = |millis: u64| begin + Duration::from_millis(millis);
+    fn elapsed_time_spans_first_create_to_last_running_pod() {
+        let start = Instant::now();
+        let instant_at = |millis: u64| start + Duration::from_millis(millis);
         let names = ["a", "b"].map(str::to_owned);
-        let seen = BTreeMap::from([("a".to_owned(), at(300)), ("b".to_owned(), at(200))]);
-        let both = started(&names, &[at(0), at(50)], &seen).unwrap();
-        assert_eq!((both.took.clone(), both.elapsed), (vec![300_000, 150_000], Duration::from_millis(300)));
-        assert_eq!(both.clone().and(both).figures().rate, 4.0 / 0.6);
-        assert!(started(&names, &[at(0), at(50)], &BTreeMap::new()).is_err());
+        let seen = BTreeMap::from([("a".to_owned(), instant_at(300)), ("b".to_owned(), instant_at(200))]);
+        let both = startup_times(&names, &[instant_at(0), instant_at(50)], &seen).unwrap();
+        assert_eq!((both.latencies.clone(), both.elapsed), (vec![300_000, 150_000], Duration::from_millis(300)));
+        assert_eq!(both.clone().merge(both).figures().rate, 4.0 / 0.6);
+        assert!(startup_times(&names, &[instant_at(0), instant_at(50)], &BTreeMap::new()).is_err());
     }
 
     #[test]
-    fn a_pod_that_ends_does_not_count() {
+    fn terminating_pod_does_not_count_as_running() {
         let mut pod = json!({"metadata": {"name": "a"}, "status": {"phase": "Pending"}});
-        assert_eq!(runs(&pod), None);
+        assert_eq!(running_pod_name(&pod), None);
         pod["status"]["phase"] = "Running".into();
-        assert_eq!(runs(&pod), Some("a"));
+        assert_eq!(running_pod_name(&pod), Some("a"));
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
-        assert_eq!(runs(&pod), None);
+        assert_eq!(running_pod_name(&pod), None);
     }
 }

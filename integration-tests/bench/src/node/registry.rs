@@ -1,4 +1,4 @@
-//! A registry with one large image, on the node's host: made here, and served from files.
+//! An image registry on the node's host that generates one large image and serves it from files.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -25,26 +25,26 @@ use xebec_integration_tests::images::{architecture, find_busybox};
 
 use super::pods::SLEEP;
 
-/// Loopback, where all who pull speak plain HTTP by themselves.
+/// A loopback address, for which all clients use plain HTTP without being configured to.
 const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5000);
 const TAG: &str = "1";
 const LAYERS: usize = 4;
-/// The quickest level that packs bytes by how often they occur.
-const FAST: u32 = 2;
-/// What is read of a file at a time.
-const PIECE: usize = 1 << 20;
+/// The fastest gzip level that codes bytes by their frequency.
+const COMPRESSION_LEVEL: u32 = 2;
+/// Read buffer size for serving files.
+const READ_BUFFER_BYTES: usize = 1 << 20;
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
 const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 
-/// Something that is asked for by its digest.
+/// A blob or manifest, addressed by its digest.
 struct Content {
     digest: String,
     media_type: &'static str,
     path: PathBuf,
     size: u64,
-    /// Since that was last looked at.
-    was_asked_for: AtomicBool,
+    /// Whether it was requested since the last check.
+    was_requested: AtomicBool,
 }
 
 impl Content {
@@ -53,38 +53,39 @@ impl Content {
     }
 }
 
-/// A registry that answers until it is dropped.
+/// A registry that serves until it is dropped.
 pub(super) struct Registry {
     contents: Contents,
-    serving: JoinHandle<()>,
+    server: JoinHandle<()>,
 }
 
 impl Registry {
-    /// Makes an image with so many megabytes of files, and serves it. Must be called within a runtime.
+    /// Generates an image with `megabytes` of files and serves it. Must be called within a Tokio runtime.
     pub(super) fn start(host: &Host, directory: &Path, megabytes: u64) -> Result<Registry> {
-        std::fs::create_dir_all(directory).with_context(|| format!("make {}", directory.display()))?;
-        let contents = Arc::new(make(directory, megabytes).context("make a large image")?);
-        let listener = inside(&host.namespace_path(), || TcpListener::bind(ADDRESS).context("listen as a registry"))?;
-        listener.set_nonblocking(true).context("listen as a registry")?;
-        let listener = tokio::net::TcpListener::from_std(listener).context("listen as a registry")?;
-        let router = Router::new().fallback(answer).with_state(contents.clone());
-        let serving = tokio::spawn(async move {
+        std::fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))?;
+        let contents = Arc::new(write_image(directory, megabytes).context("generate the large image")?);
+        let listener =
+            inside(&host.namespace_path(), || TcpListener::bind(ADDRESS).context("listen on the registry address"))?;
+        listener.set_nonblocking(true).context("listen on the registry address")?;
+        let listener = tokio::net::TcpListener::from_std(listener).context("listen on the registry address")?;
+        let router = Router::new().fallback(handle_request).with_state(contents.clone());
+        let server = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
-                tracing::warn!(%error, "the registry has ended");
+                tracing::warn!(%error, "registry server failed");
             }
         });
-        Ok(Registry { contents, serving })
+        Ok(Registry { contents, server })
     }
 
-    /// An error unless all layers were asked for since the last call: who had them already would seem very fast.
-    pub(super) fn check_pulled(&self, by: &str) -> Result<()> {
+    /// Fails unless all layers were requested since the last call. A client with cached layers would appear very fast.
+    pub(super) fn check_pulled(&self, client: &str) -> Result<()> {
         let layers = self.contents.iter().filter(|content| content.media_type == LAYER);
-        let pulled = layers.filter(|layer| layer.was_asked_for.swap(false, Ordering::Relaxed)).count();
-        ensure!(pulled == LAYERS, "{by} has pulled {pulled} of {LAYERS} layers");
+        let pulled = layers.filter(|layer| layer.was_requested.swap(false, Ordering::Relaxed)).count();
+        ensure!(pulled == LAYERS, "{client} pulled only {pulled} of {LAYERS} layers");
         Ok(())
     }
 
-    /// What the image is called.
+    /// Returns the image reference.
     pub(super) fn image() -> String {
         format!("{ADDRESS}/bench/large:{TAG}")
     }
@@ -92,41 +93,41 @@ impl Registry {
 
 impl Drop for Registry {
     fn drop(&mut self) {
-        self.serving.abort();
+        self.server.abort();
     }
 }
 
 type Contents = Arc<Vec<Content>>;
 
-/// The manifest comes first; it alone has a tag.
-async fn answer(State(contents): State<Contents>, uri: Uri) -> Response {
-    let asked = uri.path().rsplit('/').next().unwrap_or_default();
-    let found = match asked {
+/// Serves a request by tag or digest. The manifest is first in `contents`, and only it has a tag.
+async fn handle_request(State(contents): State<Contents>, uri: Uri) -> Response {
+    let reference = uri.path().rsplit('/').next().unwrap_or_default();
+    let found = match reference {
         "" => return Response::new(Body::empty()),
         TAG => contents.first(),
         digest => contents.iter().find(|content| content.digest == digest),
     };
-    let Some(content) = found else { return refusal(StatusCode::NOT_FOUND) };
-    content.was_asked_for.store(true, Ordering::Relaxed);
+    let Some(content) = found else { return error_response(StatusCode::NOT_FOUND) };
+    content.was_requested.store(true, Ordering::Relaxed);
     let Ok(file) = tokio::fs::File::open(&content.path).await else {
-        return refusal(StatusCode::INTERNAL_SERVER_ERROR);
+        return error_response(StatusCode::INTERNAL_SERVER_ERROR);
     };
-    let answer = Response::builder()
+    let response = Response::builder()
         .header(CONTENT_TYPE, content.media_type)
         .header(CONTENT_LENGTH, content.size)
         .header("docker-content-digest", &content.digest);
-    let answer = answer.body(Body::from_stream(ReaderStream::with_capacity(file, PIECE)));
-    answer.unwrap_or_else(|_| refusal(StatusCode::INTERNAL_SERVER_ERROR))
+    let response = response.body(Body::from_stream(ReaderStream::with_capacity(file, READ_BUFFER_BYTES)));
+    response.unwrap_or_else(|_| error_response(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
-fn refusal(status: StatusCode) -> Response {
-    let mut answer = Response::new(Body::empty());
-    *answer.status_mut() = status;
-    answer
+fn error_response(status: StatusCode) -> Response {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = status;
+    response
 }
 
-/// The manifest, the configuration and the layers.
-fn make(directory: &Path, megabytes: u64) -> Result<Vec<Content>> {
+/// Writes the image and returns its manifest, config and layers, in that order.
+fn write_image(directory: &Path, megabytes: u64) -> Result<Vec<Content>> {
     let size = (megabytes << 20) / LAYERS as u64;
     let layers = (0..LAYERS).map(|number| layer(&directory.join(format!("layer-{number}")), number, size));
     let (layers, diff_ids): (Vec<Content>, Vec<String>) = layers.collect::<Result<Vec<_>>>()?.into_iter().unzip();
@@ -134,45 +135,51 @@ fn make(directory: &Path, megabytes: u64) -> Result<Vec<Content>> {
         "architecture": architecture(), "os": "linux", "config": {"Env": ["PATH=/bin"], "Cmd": SLEEP},
         "rootfs": {"type": "layers", "diff_ids": diff_ids},
     });
-    let config = document(&directory.join("config"), CONFIG, &config)?;
+    let config = write_json_blob(&directory.join("config"), CONFIG, &config)?;
     let descriptors: Vec<Value> = layers.iter().map(Content::descriptor).collect();
     let manifest = json!({
         "schemaVersion": 2, "mediaType": MANIFEST, "config": config.descriptor(), "layers": descriptors,
     });
-    let manifest = document(&directory.join("manifest"), MANIFEST, &manifest)?;
+    let manifest = write_json_blob(&directory.join("manifest"), MANIFEST, &manifest)?;
     Ok([manifest, config].into_iter().chain(layers).collect())
 }
 
-fn document(path: &Path, media_type: &'static str, value: &Value) -> Result<Content> {
+fn write_json_blob(path: &Path, media_type: &'static str, value: &Value) -> Result<Content> {
     let text = value.to_string();
     std::fs::write(path, &text).with_context(|| format!("write {}", path.display()))?;
     let mut digest = Sha256::new();
     digest.update(&text);
     Ok(Content {
-        digest: named(digest),
+        digest: format_digest(digest),
         media_type,
         path: path.to_owned(),
         size: text.len() as u64,
-        was_asked_for: false.into(),
+        was_requested: false.into(),
     })
 }
 
-/// One file as large as that, and in the first layer a program to run. Also gives the digest of what is packed.
+/// Writes a layer with one file of `size` bytes; the first layer also gets an executable. Also returns the digest of
+/// the uncompressed tar (the diff ID).
 fn layer(path: &Path, number: usize, size: u64) -> Result<(Content, String)> {
     let file = File::create(path).with_context(|| format!("write {}", path.display()))?;
-    let packed = GzEncoder::new(Digesting::new(file), Compression::new(FAST));
-    let mut tar = tar::Builder::new(Digesting::new(packed));
+    let compressed = GzEncoder::new(DigestWriter::new(file), Compression::new(COMPRESSION_LEVEL));
+    let mut tar = tar::Builder::new(DigestWriter::new(compressed));
     if number == 0 {
-        let program = find_busybox()?;
-        let bytes = std::fs::read(&program).with_context(|| format!("read {program}"))?;
+        let binary = find_busybox()?;
+        let bytes = std::fs::read(&binary).with_context(|| format!("read {binary}"))?;
         tar.append_data(&mut header(bytes.len() as u64), format!("bin/{}", SLEEP[0]), bytes.as_slice())?;
     }
     tar.append_data(&mut header(size), format!("data-{number}"), Noise(number as u64 + 1).take(size))?;
-    let Digesting { into: packed, digest: unpacked, .. } = tar.into_inner()?;
-    let Digesting { digest, size, .. } = packed.finish()?;
-    let content =
-        Content { digest: named(digest), media_type: LAYER, path: path.to_owned(), size, was_asked_for: false.into() };
-    Ok((content, named(unpacked)))
+    let DigestWriter { inner: compressed, digest: uncompressed, .. } = tar.into_inner()?;
+    let DigestWriter { digest, size, .. } = compressed.finish()?;
+    let content = Content {
+        digest: format_digest(digest),
+        media_type: LAYER,
+        path: path.to_owned(),
+        size,
+        was_requested: false.into(),
+    };
+    Ok((content, format_digest(uncompressed)))
 }
 
 fn header(size: u64) -> tar::Header {
@@ -182,48 +189,49 @@ fn header(size: u64) -> tar::Header {
     header
 }
 
-fn named(digest: Sha256) -> String {
+fn format_digest(digest: Sha256) -> String {
     let digest: String = digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
     format!("sha256:{digest}")
 }
 
-/// Passes on what is written, and knows its digest and size.
-struct Digesting<W> {
-    into: W,
+/// A writer that computes the digest and size of the data passing through it.
+struct DigestWriter<W> {
+    inner: W,
     digest: Sha256,
     size: u64,
 }
 
-impl<W> Digesting<W> {
-    fn new(into: W) -> Digesting<W> {
-        Digesting { into, digest: Sha256::new(), size: 0 }
+impl<W> DigestWriter<W> {
+    fn new(inner: W) -> DigestWriter<W> {
+        DigestWriter { inner, digest: Sha256::new(), size: 0 }
     }
 }
 
-impl<W: Write> Write for Digesting<W> {
+impl<W: Write> Write for DigestWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.into.write(bytes)?;
+        let written = self.inner.write(bytes)?;
         self.digest.update(&bytes[..written]);
         self.size += written as u64;
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.into.flush()
+        self.inner.flush()
     }
 }
 
-/// Bytes that pack to three quarters, as those of programs do; the same for the same seed, which is not zero.
+/// Pseudo-random bytes that compress to three quarters of their size, like executables. Deterministic for a seed, which
+/// must not be zero.
 struct Noise(u64);
 
 impl Read for Noise {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        const SIX_BITS_OF_EACH: u64 = 0x3f3f_3f3f_3f3f_3f3f;
+        const LOW_SIX_BITS_MASK: u64 = 0x3f3f_3f3f_3f3f_3f3f;
         for part in buffer.chunks_mut(8) {
             self.0 ^= self.0 << 13;
             self.0 ^= self.0 >> 7;
             self.0 ^= self.0 << 17;
-            part.copy_from_slice(&(self.0 & SIX_BITS_OF_EACH).to_le_bytes()[..part.len()]);
+            part.copy_from_slice(&(self.0 & LOW_SIX_BITS_MASK).to_le_bytes()[..part.len()]);
         }
         Ok(buffer.len())
     }
@@ -234,16 +242,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_layer_is_named_by_what_it_holds() {
+    fn layer_digests_and_size_match_its_contents() {
         let directory = tempfile::tempdir().unwrap();
-        let (content, unpacked) = layer(&directory.path().join("layer"), 1, 100_000).unwrap();
-        let packed = std::fs::read(&content.path).unwrap();
-        assert_eq!(content.size, packed.len() as u64);
-        let digest = |bytes: &[u8]| named(Sha256::new_with_prefix(bytes));
-        assert_eq!(content.digest, digest(&packed));
+        let (content, uncompressed) = layer(&directory.path().join("layer"), 1, 100_000).unwrap();
+        let compressed = std::fs::read(&content.path).unwrap();
+        assert_eq!(content.size, compressed.len() as u64);
+        let digest = |bytes: &[u8]| format_digest(Sha256::new_with_prefix(bytes));
+        assert_eq!(content.digest, digest(&compressed));
         let mut tar = Vec::new();
-        flate2::read::GzDecoder::new(packed.as_slice()).read_to_end(&mut tar).unwrap();
-        assert_eq!(unpacked, digest(&tar));
-        assert!((60_000..90_000).contains(&packed.len()), "{}", packed.len());
+        flate2::read::GzDecoder::new(compressed.as_slice()).read_to_end(&mut tar).unwrap();
+        assert_eq!(uncompressed, digest(&tar));
+        assert!((60_000..90_000).contains(&compressed.len()), "{}", compressed.len());
     }
 }

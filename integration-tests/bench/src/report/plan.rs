@@ -1,10 +1,10 @@
-//! Which loads to run, and for how long.
+//! Selects which benchmarks to run, and for how long.
 
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-/// A part of the comparison.
+/// One benchmark of the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Benchmark {
     /// Durable writes
@@ -13,23 +13,23 @@ pub enum Benchmark {
     Gets,
     /// Reads of 10,000 keys at once
     Ranges,
-    /// A thousand watchers
+    /// Event delivery to 1,000 watchers
     Watch,
     /// Memory with 100,000 keys of 1 KB
     Memory,
-    /// From the start of a killed node to its first answer
+    /// Time from restarting a killed node to its first response
     Restart,
-    /// CPU time at rest
+    /// CPU time while idle
     Idle,
 }
 
-/// What is chosen on the command line; the default takes about three minutes.
+/// Command-line options. The defaults take about three minutes.
 #[derive(Args, Clone, Debug)]
 pub struct PlanOptions {
-    /// Everything, for longer: about fifteen minutes
+    /// Run the full, longer suite (about fifteen minutes)
     #[arg(long)]
     pub full: bool,
-    /// Only these parts
+    /// Run only these benchmarks
     #[arg(long, value_delimiter = ',')]
     pub parts: Vec<Benchmark>,
     /// Cluster sizes
@@ -38,38 +38,37 @@ pub struct PlanOptions {
     /// Numbers of clients
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
-    /// Bytes of the values written
+    /// Sizes of the written values, in bytes
     #[arg(long, value_delimiter = ',')]
     pub sizes: Vec<usize>,
-    /// Seconds of each run, without its warm-up
+    /// Duration of each run in seconds, excluding warm-up
     #[arg(long)]
     pub seconds: Option<f64>,
-    /// Turns of each contestant
+    /// Number of runs per contestant
     #[arg(long)]
     pub rounds: Option<usize>,
 }
 
-/// What is run.
+/// The options with their defaults applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// Parts to run.
+    /// The benchmarks to run.
     pub parts: Vec<Benchmark>,
     /// Cluster sizes.
     pub nodes: Vec<usize>,
     /// Numbers of clients.
     pub clients: Vec<usize>,
-    /// Bytes of the values written.
+    /// Sizes of the written values, in bytes.
     pub sizes: Vec<usize>,
-    /// Of each run.
+    /// Duration of each run, excluding warm-up.
     pub measured: Duration,
-    /// Turns of each contestant.
+    /// Number of runs per contestant.
     pub rounds: usize,
-    /// Also with a million keys.
+    /// Whether to also run with a million keys.
     pub million: bool,
 }
 
 impl PlanOptions {
-    /// What is run: what was chosen, and defaults for the rest.
     pub fn plan(&self) -> Plan {
         let chosen = |chosen: &[usize], default: &[usize]| {
             if chosen.is_empty() { default.to_vec() } else { chosen.to_vec() }
@@ -88,18 +87,19 @@ impl PlanOptions {
 }
 
 impl Plan {
-    /// Whether a part is run with clusters of this size. Writes are, with each; the rest with the largest.
+    /// Whether a benchmark runs at this cluster size. Writes run at every size, the other side-by-side benchmarks only
+    /// at the largest.
     pub(super) fn has(&self, part: Benchmark, size: usize) -> bool {
-        let alone = matches!(part, Benchmark::Memory | Benchmark::Restart);
+        let runs_alone = matches!(part, Benchmark::Memory | Benchmark::Restart);
         let largest = self.nodes.iter().max() == Some(&size);
-        self.parts.contains(&part) && (part == Benchmark::Puts || alone || largest)
+        self.parts.contains(&part) && (part == Benchmark::Puts || runs_alone || largest)
     }
 
-    /// With how many keys memory is looked at and nodes are restarted.
+    /// Returns the key counts for the memory and restart benchmarks.
     pub(super) fn restart_keys(&self) -> Vec<usize> {
         let (memory, restart) = (self.parts.contains(&Benchmark::Memory), self.parts.contains(&Benchmark::Restart));
-        let few = (memory || restart).then_some(100_000);
-        few.into_iter().chain((restart && self.million).then_some(1_000_000)).collect()
+        let base = (memory || restart).then_some(100_000);
+        base.into_iter().chain((restart && self.million).then_some(1_000_000)).collect()
     }
 }
 
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_chosen_has_a_default() {
+    fn unset_options_get_defaults() {
         let options = PlanOptions {
             full: false,
             parts: vec![Benchmark::Gets],

@@ -1,50 +1,52 @@
-//! One line of the comparison.
+//! One row of the comparison: the results of a workload, their ratios and the target.
 
 use std::time::Duration;
 
-use crate::load::Figures;
+use crate::load::RunStats;
 
-/// What one turn gave.
+/// The result of one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Value {
     pub(crate) number: f64,
     pub(crate) quantiles: Option<(Duration, Duration)>,
-    /// Microseconds of CPU time that all members together took for an operation. Unlike the rest it hardly depends on
-    /// what else the machine does.
+    /// CPU time per operation, summed over all members, in microseconds. Unlike the other values it barely depends on
+    /// background load.
     pub(crate) cpu: Option<f64>,
 }
 
-/// What one contestant's turns gave.
+/// The results of all runs of one contestant.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Column {
     pub(crate) name: String,
+    /// The result of each run.
     pub(crate) turns: Vec<Value>,
 }
 
-/// What is demanded of ours, as a ratio to the others.
+/// The target for Xebec, as a ratio to the other contestants.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Goal {
     None,
-    /// And the 99th percentile no worse.
+    /// Also requires that the 99th percentile is no worse.
     AtLeast(f64),
     AtMost(f64),
 }
 
-/// A load, and what all made of it.
+/// A workload and every contestant's results for it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Row {
-    pub(crate) what: String,
+    pub(crate) label: String,
     pub(crate) unit: &'static str,
-    /// Ours first.
+    /// Xebec's columns come first.
     pub(crate) columns: Vec<Column>,
-    /// How many of them are ours; the demand is on the first.
-    pub(crate) ours: usize,
+    /// Number of Xebec columns. The target applies to the first.
+    pub(crate) xebec_columns: usize,
     pub(crate) goal: Goal,
     pub(crate) load_average: f64,
 }
 
 impl Goal {
-    /// Three nodes and one differ: alone, one client's write is little but a sync of the disk.
+    /// The target depends on the cluster size: on a single node, a write by a single client is little more than a disk
+    /// sync.
     pub(crate) fn puts(nodes: usize, clients: usize) -> Goal {
         Goal::AtLeast(match (nodes, clients) {
             (1, 1) => 1.0,
@@ -66,13 +68,13 @@ impl Goal {
         if keys > 100_000 { Goal::None } else { Goal::AtMost(0.7) }
     }
 
-    /// Whether a ratio is as demanded; `None`: nothing is.
+    /// Whether `ratio` meets the target; `None` if there is no target.
     pub(crate) fn is_met(self, ratio: f64) -> Option<bool> {
         match self {
             Goal::None => None,
-            Goal::AtLeast(least) => Some(ratio >= least),
-            // None is no more than none, which have no ratio.
-            Goal::AtMost(most) => Some(ratio <= most || ratio.is_nan()),
+            Goal::AtLeast(min) => Some(ratio >= min),
+            // Zero against zero gives NaN, which meets the target.
+            Goal::AtMost(max) => Some(ratio <= max || ratio.is_nan()),
         }
     }
 }
@@ -82,8 +84,8 @@ impl Value {
         Value { number, ..Value::default() }
     }
 
-    /// Of operations for which all members took so much CPU time.
-    pub(crate) fn of(figures: &Figures, cpu: Duration) -> Value {
+    /// Builds a value from the figures of a run and the CPU time that all members used for it.
+    pub(crate) fn of(figures: &RunStats, cpu: Duration) -> Value {
         let quantiles = (figures.p99 > Duration::ZERO).then_some((figures.p50, figures.p99));
         let cpu = (figures.done > 0).then(|| cpu.as_secs_f64() * 1e6 / figures.done as f64);
         Value { number: figures.rate, quantiles, cpu }
@@ -96,17 +98,17 @@ impl Column {
     }
 
     pub(crate) fn number(&self) -> f64 {
-        median(self.turns.iter().map(|turn| turn.number))
+        median(self.turns.iter().map(|run| run.number))
     }
 
     pub(crate) fn cpu(&self) -> Option<f64> {
-        let cpu: Option<Vec<f64>> = self.turns.iter().map(|turn| turn.cpu).collect();
+        let cpu: Option<Vec<f64>> = self.turns.iter().map(|run| run.cpu).collect();
         cpu.map(|cpu| median(cpu.into_iter()))
     }
 
-    /// The turns' medians of the median and the 99th percentile.
+    /// Returns p50 and p99, each as the median over all runs.
     pub(crate) fn quantiles(&self) -> Option<(Duration, Duration)> {
-        let quantiles: Option<Vec<(Duration, Duration)>> = self.turns.iter().map(|turn| turn.quantiles).collect();
+        let quantiles: Option<Vec<(Duration, Duration)>> = self.turns.iter().map(|run| run.quantiles).collect();
         let quantiles = quantiles.filter(|quantiles| !quantiles.is_empty())?;
         let seconds = |pick: fn(&(Duration, Duration)) -> Duration| {
             Duration::from_secs_f64(median(quantiles.iter().map(|pair| pick(pair).as_secs_f64())))
@@ -116,20 +118,20 @@ impl Column {
 }
 
 impl Row {
-    pub(crate) fn new(what: String, unit: &'static str, columns: Vec<Column>, goal: Goal) -> Row {
-        Row { what, unit, columns, ours: 1, goal, load_average: 0.0 }
+    pub(crate) fn new(label: String, unit: &'static str, columns: Vec<Column>, goal: Goal) -> Row {
+        Row { label, unit, columns, xebec_columns: 1, goal, load_average: 0.0 }
     }
 
-    /// Each of ours with each of the others.
+    /// Pairs each Xebec column with each other column.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = Pair<'_>> {
-        let (ours, others) = self.columns.split_at(self.ours.min(self.columns.len()));
+        let (ours, others) = self.columns.split_at(self.xebec_columns.min(self.columns.len()));
         let goals = std::iter::once(self.goal).chain(std::iter::repeat(Goal::None));
         let ours = ours.iter().zip(goals);
         ours.flat_map(|(ours, goal)| others.iter().map(move |other| Pair { ours, other, goal }))
     }
 }
 
-/// One of ours beside another, and what is demanded of it.
+/// A Xebec column, the column it is compared with, and the target.
 #[derive(Clone, Copy)]
 pub(crate) struct Pair<'a> {
     pub(crate) ours: &'a Column,
@@ -138,24 +140,24 @@ pub(crate) struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    /// The median of the turns' ratios.
+    /// Returns the median of the per-round ratios.
     pub(crate) fn ratio(&self) -> f64 {
         let turns = self.ours.turns.iter().zip(&self.other.turns);
-        median(turns.map(|(ours, theirs)| ours.number / theirs.number))
+        median(turns.map(|(ours, other)| ours.number / other.number))
     }
 
-    /// The same of the CPU time.
+    /// Returns the ratio of the median CPU times.
     pub(crate) fn cpu_ratio(&self) -> Option<f64> {
         Some(self.ours.cpu()? / self.other.cpu()?)
     }
 
-    /// The same of the 99th percentiles.
+    /// Returns the ratio of the median 99th percentiles.
     pub(crate) fn p99_ratio(&self) -> Option<f64> {
-        let (ours, theirs) = (self.ours.quantiles()?, self.other.quantiles()?);
-        Some(ours.1.as_secs_f64() / theirs.1.as_secs_f64())
+        let (ours, other) = (self.ours.quantiles()?, self.other.quantiles()?);
+        Some(ours.1.as_secs_f64() / other.1.as_secs_f64())
     }
 
-    /// Whether the 99th percentile is no worse, where that is demanded.
+    /// Whether the 99th percentile is no worse; `None` if the target does not require that.
     pub(crate) fn is_p99_met(&self) -> Option<bool> {
         let ratio = self.p99_ratio().filter(|_| matches!(self.goal, Goal::AtLeast(_)))?;
         Some(ratio <= 1.0)
@@ -177,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ratio_is_of_turns_that_followed_each_other() {
+    fn ratio_is_the_median_of_per_round_ratios() {
         let column = |name: &str, numbers: [f64; 3]| Column::of(name, numbers.map(Value::plain));
         let columns = vec![column("ours", [10.0, 30.0, 20.0]), column("theirs", [10.0, 10.0, 10.0])];
         let row = Row::new("puts".to_owned(), "/s", columns, Goal::puts(3, 32));

@@ -1,4 +1,4 @@
-//! Taking turns.
+//! Runs a workload on each contender in turn, for several rounds.
 
 use std::time::Duration;
 
@@ -6,26 +6,26 @@ use anyhow::{Context, Result};
 
 use super::row::{Column, Value};
 
-/// Whoever takes turns.
+/// A system under test.
 pub(crate) trait Contender {
-    /// For people.
+    /// The display name.
     fn name(&self) -> &str;
-    /// CPU time that all its processes took so far.
+    /// Returns the CPU time that all its processes have used so far.
     fn cpu(&self) -> Result<Duration>;
 }
 
-/// Those that take turns.
+/// The contenders and the number of rounds.
 pub(crate) struct Turns<C> {
     pub(crate) contenders: Vec<C>,
     pub(crate) rounds: usize,
 }
 
-/// What the turns gave: for each contender its name and its turns, each with the CPU time that all its processes took for
-/// it.
+/// For each contender, its name and the result of each run with the CPU time that all its processes used for that run.
 pub(crate) struct Runs<T>(Vec<(String, Vec<(T, Duration)>)>);
 
 impl<C: Contender> Turns<C> {
-    /// Runs a load on each in turn, after a preparation whose CPU time does not count; every other round the other way round.
+    /// Runs a workload on each contender in turn, reversing the order every other round. The CPU time of `prepare` is
+    /// not counted.
     pub(crate) async fn run<P, T>(
         &self,
         prepare: impl AsyncFn(&C) -> Result<P>,

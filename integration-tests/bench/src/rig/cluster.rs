@@ -1,4 +1,4 @@
-//! Members that form a cluster, and their start.
+//! Starts and restarts the members of a store cluster.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -8,19 +8,18 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use tempfile::TempDir;
 
-use super::{Contestant, Process, Setup, Usage, free_address, write_certificates};
+use super::{Contestant, MemberSetup, Process, Usage, free_address, write_certificates};
 use crate::client::Connection;
 use crate::wire::RangeRequest;
 
-/// Time for a cluster to form, or to recover a large state.
-const PATIENCE: Duration = Duration::from_secs(120);
-const LOOK: Duration = Duration::from_millis(2);
+/// Timeout for a cluster to form, or to recover a large state.
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// A running cluster. Its data goes with it.
+/// A running cluster. Its data is deleted when it is dropped.
 pub struct Cluster {
-    /// Which store it is.
+    /// The implementation under test.
     pub contestant: Contestant,
-    /// Its members.
     pub nodes: Vec<Node>,
     addresses: Vec<(SocketAddr, SocketAddr)>,
     dir: TempDir,
@@ -28,7 +27,7 @@ pub struct Cluster {
 
 /// A running member.
 pub struct Node {
-    /// Where clients call.
+    /// The client address.
     pub address: SocketAddr,
     process: Process,
 }
@@ -37,7 +36,7 @@ impl Cluster {
     /// Starts `size` members with empty directories under `parent`, and waits until all serve.
     pub async fn start(contestant: &Contestant, size: usize, parent: &Path) -> Result<Cluster> {
         let dir = tempfile::Builder::new().prefix("bench-").tempdir_in(parent);
-        let dir = dir.with_context(|| format!("make a directory in {}", parent.display()))?;
+        let dir = dir.with_context(|| format!("create a directory in {}", parent.display()))?;
         write_certificates(dir.path(), size)?;
         let addresses = (0..size).map(|_| Ok((free_address()?, free_address()?))).collect::<Result<Vec<_>>>()?;
         let mut cluster = Cluster { contestant: contestant.clone(), nodes: Vec::new(), addresses, dir };
@@ -45,14 +44,14 @@ impl Cluster {
             let node = cluster.spawn(index)?;
             cluster.nodes.push(node);
         }
-        cluster.ready().await?;
+        cluster.wait_ready().await?;
         Ok(cluster)
     }
 
     fn spawn(&self, index: usize) -> Result<Node> {
         let dir = self.member_dir(index);
-        std::fs::create_dir_all(&dir).with_context(|| format!("make {}", dir.display()))?;
-        let setup = Setup { dir: &dir, tls: self.dir.path(), addresses: &self.addresses, index };
+        std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
+        let setup = MemberSetup { dir: &dir, tls: self.dir.path(), addresses: &self.addresses, index };
         let process = Process::start(&self.contestant.program.command(&setup), &dir.join("log"))?;
         Ok(Node { address: self.addresses[index].0, process })
     }
@@ -61,34 +60,38 @@ impl Cluster {
         self.dir.path().join(format!("m{}", index + 1))
     }
 
-    /// Where clients call.
     pub fn client_addresses(&self) -> Vec<SocketAddr> {
         self.nodes.iter().map(|node| node.address).collect()
     }
 
-    /// Kills all members, starts them again, and waits until all serve. Gives the time from the start on.
+    /// Kills all members, restarts them and waits until all are ready. Returns the time from the restart to readiness.
     pub async fn restart(&mut self) -> Result<Duration> {
         self.nodes.iter_mut().try_for_each(|node| node.process.kill())?;
         let start = Instant::now();
         self.nodes = (0..self.addresses.len()).map(|index| self.spawn(index)).collect::<Result<_>>()?;
-        self.ready().await?;
+        self.wait_ready().await?;
         Ok(start.elapsed())
     }
 
-    /// What all members use together.
+    /// Returns the total resource usage of all members.
     pub fn usage(&self) -> Result<Usage> {
         let parts: Vec<Usage> = self.nodes.iter().map(|node| node.process.usage()).collect::<Result<_>>()?;
         Ok(parts.into_iter().sum())
     }
 
-    /// Waits until each member votes, knows the same leader as the others, and answers a linearizable read.
-    async fn ready(&mut self) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+    /// Waits until every member is a voter, agrees on the leader and serves a linearizable read.
+    async fn wait_ready(&mut self) -> Result<()> {
+        let deadline = Instant::now() + READY_TIMEOUT;
         let addresses = self.client_addresses();
-        while !settled(&addresses).await {
-            ensure!(Instant::now() < deadline, "{} is not ready within {PATIENCE:?}; {}", self.name(), self.log()?);
+        while !agree_on_leader(&addresses).await {
+            ensure!(
+                Instant::now() < deadline,
+                "{} is not ready within {READY_TIMEOUT:?}; {}",
+                self.name(),
+                self.log_tail()?
+            );
             self.nodes.iter_mut().try_for_each(|node| node.process.check()).with_context(|| self.name().to_owned())?;
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -97,14 +100,14 @@ impl Cluster {
         &self.contestant.name
     }
 
-    fn log(&self) -> Result<String> {
+    fn log_tail(&self) -> Result<String> {
         let text = std::fs::read_to_string(self.member_dir(0).join("log")).context("read a member's log")?;
         let tail: Vec<&str> = text.lines().rev().take(5).collect();
-        Ok(format!("the first member's log ends, newest first: {tail:#?}"))
+        Ok(format!("last lines of the first member's log, newest first: {tail:#?}"))
     }
 }
 
-async fn settled(addresses: &[SocketAddr]) -> bool {
+async fn agree_on_leader(addresses: &[SocketAddr]) -> bool {
     let mut leaders = Vec::new();
     for address in addresses {
         match leader_after_read(*address).await {

@@ -1,4 +1,4 @@
-//! Clusters of either store as processes of this machine, on the same disk.
+//! Runs Xebec store and etcd clusters as local processes on the same disk.
 
 mod certificates;
 mod cluster;
@@ -6,70 +6,66 @@ mod etcd;
 mod member;
 mod process;
 
-pub use certificates::write_certificates;
-pub(crate) use certificates::{write_certificates_for, write_private};
-pub use cluster::{Cluster, Node};
-pub use process::{Process, Usage};
-
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
+pub use certificates::write_certificates;
+pub(crate) use certificates::{write_certificates_for, write_private};
+pub use cluster::{Cluster, Node};
+pub use process::{Process, Usage};
 
-/// A store that can be started.
+pub use crate::compat::deprecated_rig_aliases::*;
+
+/// A store to benchmark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contestant {
-    /// For people.
+    /// The display name.
     pub name: String,
-    /// Which, and its program.
-    pub program: Program,
+    pub program: StoreBinary,
 }
 
-/// A program and how it is spoken to.
+/// A store's binary and its launch options.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Program {
+pub enum StoreBinary {
     /// `xebec-store-member`.
     Xebec {
-        /// Where it is.
         path: PathBuf,
         /// See [`crate::member::MemberOptions::threads`].
         threads: usize,
     },
     /// `etcd`.
-    Etcd {
-        /// Where it is.
-        path: PathBuf,
-    },
+    Etcd { path: PathBuf },
 }
 
-/// What it takes to start one member.
-struct Setup<'a> {
+/// The parameters for starting one member.
+struct MemberSetup<'a> {
     dir: &'a Path,
     tls: &'a Path,
-    /// Of all members: their clients' and their peers' address.
+    /// The client address and peer address of every member.
     addresses: &'a [(SocketAddr, SocketAddr)],
     index: usize,
 }
 
-impl Program {
-    fn command(&self, setup: &Setup<'_>) -> Command {
+impl StoreBinary {
+    fn command(&self, setup: &MemberSetup<'_>) -> Command {
         match self {
-            Program::Xebec { path, threads } => member::command(path, *threads, setup),
-            Program::Etcd { path } => etcd::command(path, setup),
+            StoreBinary::Xebec { path, threads } => member::command(path, *threads, setup),
+            StoreBinary::Etcd { path } => etcd::command(path, setup),
         }
     }
 }
 
-/// The program that was named, or the one of this name that was built beside this one.
-pub fn program(named: Option<PathBuf>, name: &str) -> Result<PathBuf> {
-    match named {
+/// Returns `explicit` if it is set, otherwise the binary called `name` next to the current executable.
+pub fn binary_path(explicit: Option<PathBuf>, name: &str) -> Result<PathBuf> {
+    match explicit {
         Some(path) => Ok(path),
-        None => Ok(std::env::current_exe().context("find this program")?.with_file_name(name)),
+        None => Ok(std::env::current_exe().context("find the current executable")?.with_file_name(name)),
     }
 }
 
-/// Where nobody listens at the moment.
+/// Returns a loopback address whose port is currently free.
 pub(crate) fn free_address() -> Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0").context("find a free port")?;
     listener.local_addr().context("find a free port")

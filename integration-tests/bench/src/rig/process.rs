@@ -1,4 +1,4 @@
-//! A child process: what it uses, and its end.
+//! Starts and stops child processes and measures their resource usage.
 
 use std::fs::File;
 use std::path::Path;
@@ -9,20 +9,20 @@ use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, SysconfVar, sysconf};
 
-/// A server that does not end by then is killed.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Grace period after SIGTERM before a server is killed.
+const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A running server; killed when dropped.
 pub struct Process {
     child: Child,
 }
 
-/// What processes use.
+/// Memory and CPU usage of one or more processes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Resident set size (RSS), in bytes. The kernel records a peak only for this one.
     pub resident: u64,
-    /// The most that it was, since the start or [`Process::forget_peak`].
+    /// Peak RSS since the start or since [`Process::reset_peak`].
     pub peak: u64,
     /// Proportional set size (PSS), in bytes: a shared page is divided among the processes that map it, so sums are meaningful.
     pub proportional: u64,
@@ -33,12 +33,13 @@ pub struct Usage {
 }
 
 impl Process {
-    /// Starts it; what it says goes to a file. It dies with this process, however that ends.
+    /// Starts the command with its output appended to `log`. The child is killed when this process exits, for whatever
+    /// reason.
     pub fn start(command: &Command, log: &Path) -> Result<Process> {
         let open = || File::options().create(true).append(true).open(log);
         let (out, err) =
             open().and_then(|out| Ok((out, open()?))).with_context(|| format!("open {}", log.display()))?;
-        // It becomes the program, so the pid is the program's own.
+        // setpriv execs the binary, so the PID is that of the server.
         let child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .arg(command.get_program())
@@ -51,35 +52,34 @@ impl Process {
         Ok(Process { child: child.with_context(|| format!("start {}", command.get_program().display()))? })
     }
 
-    /// An error if it has ended.
+    /// Returns an error if the process has exited.
     pub fn check(&mut self) -> Result<()> {
-        match self.child.try_wait().context("look after a server")? {
+        match self.child.try_wait().context("check the status of a server")? {
             None => Ok(()),
-            Some(status) => bail!("a server has ended ({status})"),
+            Some(status) => bail!("a server exited ({status})"),
         }
     }
 
-    /// What it uses.
     pub fn usage(&self) -> Result<Usage> {
         Usage::of(self.child.id())
     }
 
-    /// From now on [`Usage::peak`] is of what comes.
-    pub fn forget_peak(&self) -> Result<()> {
-        Usage::forget_peak(self.child.id())
+    /// Resets [`Usage::peak`].
+    pub fn reset_peak(&self) -> Result<()> {
+        Usage::reset_peak(self.child.id())
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill().context("kill a server")?;
         self.child.wait().map(drop).context("wait for a killed server")
     }
 
-    /// SIGTERM, and SIGKILL if that is not enough.
+    /// Sends SIGTERM, then SIGKILL after the grace period.
     pub fn stop(&mut self) -> Result<()> {
-        let id = Pid::from_raw(i32::try_from(self.child.id()).context("a process id")?);
+        let id = Pid::from_raw(i32::try_from(self.child.id()).context("convert the process ID")?);
         kill(id, Signal::SIGTERM).context("stop a server")?;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + STOP_GRACE_PERIOD;
         while Instant::now() < deadline {
             if self.child.try_wait().context("wait for a server")?.is_some() {
                 return Ok(());
@@ -91,36 +91,36 @@ impl Process {
 }
 
 impl Usage {
-    /// Of the process with this id.
+    /// Reads the usage of the process with this PID.
     pub(crate) fn of(id: u32) -> Result<Usage> {
         let status = std::fs::read_to_string(format!("/proc/{id}/status")).context("read a server's memory")?;
-        let resident = kilobytes(&status, "VmRSS:");
-        let peak = kilobytes(&status, "VmHWM:").max(resident);
+        let resident = field_bytes(&status, "VmRSS:");
+        let peak = field_bytes(&status, "VmHWM:").max(resident);
         let rollup = std::fs::read_to_string(format!("/proc/{id}/smaps_rollup")).context("read a server's PSS")?;
-        let (proportional, anonymous) = (kilobytes(&rollup, "Pss:"), kilobytes(&rollup, "Pss_Anon:"));
+        let (proportional, anonymous) = (field_bytes(&rollup, "Pss:"), field_bytes(&rollup, "Pss_Anon:"));
         Ok(Usage { resident, peak, proportional, anonymous, cpu: cpu_time(&read_stat(id)?, 2)? })
     }
 
-    /// Of each running child of this process, sorted by the first two words of their command lines.
+    /// Reads the usage of each running child of `parent`, sorted by the first two words of the command line.
     pub(crate) fn of_children(parent: u32) -> Result<Vec<(String, Usage)>> {
         let processes = std::fs::read_dir("/proc").context("list processes")?;
         let ids = processes.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
         // A process that exits meanwhile is left out.
         let children = ids.filter(|id| parent_of(*id) == Some(parent));
         let mut children: Vec<_> = children.filter_map(|id| Some((command_of(id)?, Usage::of(id).ok()?))).collect();
-        children.sort_by(|one, other| one.0.cmp(&other.0));
+        children.sort_by(|a, b| a.0.cmp(&b.0));
         Ok(children)
     }
 
-    /// CPU time of the process with this id, and of all that it has started and that has ended.
+    /// Returns the CPU time of the process with this PID, including its exited descendants.
     pub(crate) fn cpu_with_children(id: u32) -> Result<Duration> {
         cpu_time(&read_stat(id)?, 4)
     }
 
-    /// From now on the peak of the process with this id is of what comes.
-    pub(crate) fn forget_peak(id: u32) -> Result<()> {
-        const PEAK: &str = "5";
-        std::fs::write(format!("/proc/{id}/clear_refs"), PEAK).context("forget a server's peak")
+    /// Resets the peak RSS of the process with this PID.
+    pub(crate) fn reset_peak(id: u32) -> Result<()> {
+        const RESET_PEAK_RSS: &str = "5";
+        std::fs::write(format!("/proc/{id}/clear_refs"), RESET_PEAK_RSS).context("reset a server's peak RSS")
     }
 }
 
@@ -142,7 +142,7 @@ fn command_of(id: u32) -> Option<String> {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Err(error) = self.kill() {
-            tracing::debug!(%error, "a server was gone already");
+            tracing::debug!(%error, "server had already exited");
         }
     }
 }
@@ -159,19 +159,19 @@ impl std::iter::Sum for Usage {
     }
 }
 
-fn kilobytes(status: &str, name: &str) -> u64 {
+fn field_bytes(status: &str, name: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix(name));
     let number = line.and_then(|line| line.split_whitespace().next()).and_then(|number| number.parse::<u64>().ok());
     number.unwrap_or_default() * 1024
 }
 
-/// User and system time are the 14th and 15th field, and behind them those of children; the second is a name in brackets that may hold
-/// spaces.
+/// Sums CPU times from `/proc/PID/stat`. User and system time are fields 14 and 15, followed by those of children.
+/// Field 2 is a name in parentheses that may contain spaces.
 fn cpu_time(stat: &str, fields: usize) -> Result<Duration> {
-    let (_, rest) = stat.rsplit_once(") ").context("a process has a name")?;
+    let (_, rest) = stat.rsplit_once(") ").context("the stat file has no process name")?;
     let ticks: Vec<u64> = rest.split(' ').skip(11).take(fields).map_while(|field| field.parse().ok()).collect();
-    ensure!(ticks.len() == fields, "a server's CPU time is not where it was expected");
-    let per_second = sysconf(SysconfVar::CLK_TCK).ok().flatten().context("a clock has ticks")?;
+    ensure!(ticks.len() == fields, "the stat file lacks the CPU time fields");
+    let per_second = sysconf(SysconfVar::CLK_TCK).ok().flatten().context("cannot read the clock tick rate")?;
     Ok(Duration::from_millis(ticks.iter().sum::<u64>() * 1000 / u64::try_from(per_second)?))
 }
 
@@ -182,25 +182,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_of_proc_are_found() {
-        assert_eq!(kilobytes("Name:\tx\nVmRSS:\t    2048 kB\n", "VmRSS:"), 2 << 20);
+    fn parses_memory_and_cpu_fields_of_proc() {
+        assert_eq!(field_bytes("Name:\tx\nVmRSS:\t    2048 kB\n", "VmRSS:"), 2 << 20);
         let stat = "7 (a (b) c) S 1 1 1 0 -1 4 10 0 0 0 150 50 200 100 20 0 4 0 100 1 1";
         assert_eq!([2, 4].map(|fields| cpu_time(stat, fields).unwrap()), [2, 5].map(Duration::from_secs));
         assert!(cpu_time("7 (a) S 1", 2).is_err());
     }
 
     #[test]
-    fn a_child_is_found_with_its_share_of_memory() {
+    fn of_children_reports_the_pss_of_a_child() {
         let mut child =
             Command::new("cat").args(["-u", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        // Once it has echoed a byte, its start is complete.
+        // Once it has echoed a byte, it has fully started.
         child.stdin.as_mut().unwrap().write_all(b"x").unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-        let (ours, its) = (Usage::of_children(std::process::id()), Usage::of_children(child.id()));
-        // This closes its input first.
+        let (own_children, grandchildren) = (Usage::of_children(std::process::id()), Usage::of_children(child.id()));
+        // `wait` closes the child's stdin first.
         child.wait().unwrap();
-        assert!(its.unwrap().is_empty());
-        let (_, usage) = ours.unwrap().into_iter().find(|(command, _)| command == "cat -u").unwrap();
+        assert!(grandchildren.unwrap().is_empty());
+        let (_, usage) = own_children.unwrap().into_iter().find(|(command, _)| command == "cat -u").unwrap();
         assert!(0 < usage.anonymous && usage.anonymous < usage.proportional, "{usage:?}");
     }
 }

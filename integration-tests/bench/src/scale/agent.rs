@@ -1,4 +1,4 @@
-//! One simulated node: it joins, keeps a session with each master, and says of each pod that it gets that it runs.
+//! One simulated node: it joins, keeps a session with each master, and reports every assigned pod as running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,8 +17,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use xebec_proto::dial::dial_session;
 use xebec_proto::endpoint::Endpoint;
-use xebec_proto::join::{Applicant, Joined, Joiner};
-use xebec_proto::session::{GONE, HeartbeatInterval};
+use xebec_proto::join::{JoinClient, JoinCredentials, JoinIdentity};
+use xebec_proto::session::{DEAD_TIMEOUT, HeartbeatInterval};
 use xebec_proto::ticks::every;
 use xebec_proto::tls::{ClientIdentity, client_config};
 use xebec_proto::v1::network_change::Change;
@@ -33,123 +33,127 @@ use xebec_proto::v1::{
 use super::fleet::Shared;
 use crate::nodes;
 
-/// For a connection, and for the answer on it: thousands of others want the same.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Before what failed is tried again.
-const PAUSE: Duration = Duration::from_millis(200);
-/// How often a heartbeat has usage.
-const MEASURED: Duration = Duration::from_secs(10);
-/// Reports that wait for the connection.
-const QUEUE: usize = 64;
-const LARGEST_MESSAGE: usize = 64 << 20;
+/// Timeout for a connection and for its first response. Thousands of nodes connect at the same time.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// How often a heartbeat includes resource usage.
+const USAGE_INTERVAL: Duration = Duration::from_secs(10);
+/// Capacity of the queue of outgoing reports.
+const QUEUE_CAPACITY: usize = 64;
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
-/// See the module's documentation.
 pub(super) struct Agent {
     number: usize,
     shared: Arc<Shared>,
     state: Mutex<State>,
-    /// The newest generation of the network that it was told.
-    network: AtomicU64,
+    /// The latest network generation received.
+    network_generation: AtomicU64,
 }
 
 #[derive(Default)]
 struct State {
-    /// Namespace and name of each pod that runs, by uid.
+    /// Namespace and name of each running pod, by UID.
     pods: BTreeMap<String, (String, String)>,
-    /// The uids that its master has told it since it subscribed.
-    told: BTreeSet<String>,
+    /// The pod UIDs received since the last subscription.
+    received: BTreeSet<String>,
     is_synced: bool,
-    has_addresses: bool,
+    has_pod_cidr: bool,
 }
 
 impl State {
-    /// The whole state has been told: other pods went while there was no session.
-    fn complete(&mut self) {
-        let State { pods, told, is_synced, .. } = self;
-        pods.retain(|uid, _| told.contains(uid));
+    /// Completes the initial sync. Pods that were not received were deleted while there was no session.
+    fn complete_sync(&mut self) {
+        let State { pods, received, is_synced, .. } = self;
+        pods.retain(|uid, _| received.contains(uid));
         *is_synced = true;
     }
 }
 
 impl Agent {
     pub(super) fn new(number: usize, shared: Arc<Shared>) -> Agent {
-        Agent { number, shared, state: Mutex::default(), network: AtomicU64::default() }
+        Agent { number, shared, state: Mutex::default(), network_generation: AtomicU64::default() }
     }
 
-    /// Whether a master has sent it the whole state, and it has addresses for pods.
+    /// Whether the node has completed the initial sync and has a pod CIDR.
     pub(super) fn has_joined(&self) -> bool {
         let state = self.lock();
-        state.is_synced && state.has_addresses
+        state.is_synced && state.has_pod_cidr
     }
 
-    /// How many pods it runs.
+    /// Returns the number of running pods.
     pub(super) fn running(&self) -> usize {
         self.lock().pods.len()
     }
 
-    /// Joins, and keeps its sessions until it is dropped. Ends by itself only if it is refused.
-    pub(super) async fn live(self: Arc<Self>) -> Result<()> {
-        let Joined { client, response, .. } = self.join().await?;
+    /// Joins the cluster and maintains the sessions until dropped. Returns only if the join is rejected.
+    pub(super) async fn run(self: Arc<Self>) -> Result<()> {
+        let JoinCredentials { client, response, .. } = self.join().await?;
         let identity = ClientIdentity::from_pem(client.chain.as_bytes(), client.key.as_bytes())?;
         let mut tls = Arc::unwrap_or_clone(client_config(response.serving_ca.as_bytes(), Some(identity))?);
-        // Thousands of memories of sessions would take more room than all else.
+        // Thousands of TLS session caches would use more memory than everything else.
         tls.resumption = Resumption::disabled();
         let tls = Arc::new(tls);
-        let own = self.number % response.masters.len().max(1);
+        let subscribed_master = self.number % response.masters.len().max(1);
         let mut sessions = JoinSet::new();
         for (index, master) in response.masters.iter().enumerate() {
-            sessions.spawn(self.clone().stay(master.parse()?, tls.clone(), index == own));
+            sessions.spawn(self.clone().maintain_session(master.parse()?, tls.clone(), index == subscribed_master));
         }
         sessions.join_all().await;
         Ok(())
     }
 
-    /// All attempts are one joiner's: the first that reaches the cluster binds the node's name to its keys.
-    async fn join(&self) -> Result<Joined> {
-        let applicant = Applicant { role: Role::Agent, name: nodes::name(self.number), addresses: Vec::new() };
-        let joiner = Joiner::new(&self.shared.token, &applicant)?;
+    /// All attempts share one `JoinClient`, because the first attempt that reaches the cluster binds the node name to
+    /// its keys.
+    async fn join(&self) -> Result<JoinCredentials> {
+        let applicant = JoinIdentity { role: Role::Agent, name: nodes::name(self.number), addresses: Vec::new() };
+        let joiner = JoinClient::new(&self.shared.token, &applicant)?;
         let master = &self.shared.masters[self.number % self.shared.masters.len()];
         loop {
-            let turn = self.shared.turns.acquire().await.context("wait for its turn")?;
-            match joiner.join(master, PATIENCE).await {
+            let permit = self.shared.connect_permits.acquire().await.context("acquire a connection permit")?;
+            match joiner.join(master, CONNECT_TIMEOUT).await {
                 Ok(joined) => return Ok(joined),
                 Err(error) if error.is_transient() => tracing::debug!(node = self.number, %error, "cannot join yet"),
                 Err(error) => return Err(error).with_context(|| format!("{} cannot join", applicant.name)),
             }
-            drop(turn);
-            sleep(PAUSE).await;
+            drop(permit);
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Keeps a session with a master. Work comes from one of them.
-    async fn stay(self: Arc<Self>, master: Endpoint, tls: Arc<ClientConfig>, works: bool) {
+    /// Maintains a session with a master, reconnecting when it ends. Only the session with `subscribe` set subscribes
+    /// to pods.
+    async fn maintain_session(self: Arc<Self>, master: Endpoint, tls: Arc<ClientConfig>, subscribe: bool) {
         loop {
-            if let Err(error) = self.keep(&master, tls.clone(), works).await {
-                tracing::debug!(node = self.number, %master, error = format!("{error:#}"), "a session ended");
+            if let Err(error) = self.run_session(&master, tls.clone(), subscribe).await {
+                tracing::debug!(node = self.number, %master, error = format!("{error:#}"), "session ended");
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn keep(&self, master: &Endpoint, tls: Arc<ClientConfig>, works: bool) -> Result<()> {
-        let turn = self.shared.turns.acquire().await.context("wait for its turn")?;
-        let (up, said) = mpsc::channel(QUEUE);
-        say(&up, Up::Hello(self.hello())).await?;
-        if works {
-            self.lock().told.clear();
-            say(&up, Up::Subscribe(Subscribe { last_revision: 0, takes_endpoints_change: true })).await?;
+    async fn run_session(&self, master: &Endpoint, tls: Arc<ClientConfig>, subscribe: bool) -> Result<()> {
+        let permit = self.shared.connect_permits.acquire().await.context("acquire a connection permit")?;
+        let (up, outgoing) = mpsc::channel(QUEUE_CAPACITY);
+        send(&up, Up::Hello(self.hello())).await?;
+        if subscribe {
+            self.lock().received.clear();
+            send(&up, Up::Subscribe(Subscribe { last_revision: 0, takes_endpoints_change: true })).await?;
         }
-        let channel = dial_session(master, tls, PATIENCE).await?;
-        let mut client = NodesClient::new(channel).max_decoding_message_size(LARGEST_MESSAGE);
-        let heard = tokio::time::timeout(PATIENCE, client.session(ReceiverStream::new(said))).await;
-        let mut heard = heard.context("the master does not welcome it")??.into_inner();
-        let first = tokio::time::timeout(PATIENCE, heard.message()).await.context("the master says nothing")??;
-        let Some(Down::Welcome(welcome)) = first.and_then(|first| first.message) else { bail!("it is not welcome") };
+        let channel = dial_session(master, tls, CONNECT_TIMEOUT).await?;
+        let mut client = NodesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let incoming = tokio::time::timeout(CONNECT_TIMEOUT, client.session(ReceiverStream::new(outgoing))).await;
+        let mut incoming = incoming.context("timed out opening the session")??.into_inner();
+        let first = tokio::time::timeout(CONNECT_TIMEOUT, incoming.message())
+            .await
+            .context("timed out waiting for the Welcome message")??;
+        let Some(Down::Welcome(welcome)) = first.and_then(|first| first.message) else {
+            bail!("the first message is not a Welcome")
+        };
         let interval = HeartbeatInterval::from_millis(welcome.heartbeat_millis);
-        drop(turn);
+        drop(permit);
         let ended = tokio::select! {
-            ended = self.hear(heard, &up, interval) => ended,
-            ended = self.beat(&up, interval) => ended,
+            ended = self.receive(incoming, &up, interval) => ended,
+            ended = self.send_heartbeats(&up, interval) => ended,
         };
         self.shared.sessions_ended.fetch_add(1, Ordering::Relaxed);
         ended
@@ -165,42 +169,43 @@ impl Agent {
         }
     }
 
-    async fn hear(
+    async fn receive(
         &self,
-        mut heard: Streaming<NodeDown>,
+        mut incoming: Streaming<NodeDown>,
         up: &mpsc::Sender<NodeUp>,
         interval: HeartbeatInterval,
     ) -> Result<()> {
-        while let Some(received) = interval.next(&mut heard, || GONE).await {
-            let Some(NodeDown { message }) = received? else { bail!("the master has ended it") };
-            if let Some(answer) = message.map(|message| self.take(message)).transpose()?.flatten() {
-                say(up, answer).await?;
+        while let Some(received) = interval.next(&mut incoming, || DEAD_TIMEOUT).await {
+            let Some(NodeDown { message }) = received? else { bail!("the master closed the session") };
+            if let Some(reply) = message.map(|message| self.handle_message(message)).transpose()?.flatten() {
+                send(up, reply).await?;
             }
         }
-        bail!("the master is silent")
+        bail!("timed out waiting for a message from the master")
     }
 
-    /// With a heartbeat the master is told what the node has programmed, too. There are no Services, so nobody waits for it.
-    async fn beat(&self, up: &mpsc::Sender<NodeUp>, interval: HeartbeatInterval) -> Result<()> {
+    /// Sends heartbeats, and with each one acknowledges the latest network generation. There are no Services, so
+    /// nothing waits for that acknowledgement.
+    async fn send_heartbeats(&self, up: &mpsc::Sender<NodeUp>, interval: HeartbeatInterval) -> Result<()> {
         let (mut ticks, mut sequence, mut acknowledged) = (every(interval.get()), 0, 0);
-        let mut measured = Instant::now();
+        let mut next_usage_at = Instant::now();
         loop {
             ticks.tick().await;
             sequence += 1;
-            let usage = (measured <= Instant::now()).then(|| self.usage());
-            measured += MEASURED * u32::from(usage.is_some());
-            say(up, Up::Heartbeat(Heartbeat { usage, ..self.heartbeat(sequence) })).await?;
-            let generation = self.network.load(Ordering::Relaxed);
+            let usage = (next_usage_at <= Instant::now()).then(|| self.usage());
+            next_usage_at += USAGE_INTERVAL * u32::from(usage.is_some());
+            send(up, Up::Heartbeat(Heartbeat { usage, ..self.heartbeat(sequence) })).await?;
+            let generation = self.network_generation.load(Ordering::Relaxed);
             if generation != acknowledged {
                 acknowledged = generation;
-                say(up, Up::NetworkApplied(NetworkApplied { generation })).await?;
+                send(up, Up::NetworkApplied(NetworkApplied { generation })).await?;
             }
         }
     }
 
-    /// Conditions come with the first.
+    /// Only the first heartbeat includes conditions.
     fn heartbeat(&self, sequence: u64) -> Heartbeat {
-        let is_ready = self.lock().has_addresses;
+        let is_ready = self.lock().has_pod_cidr;
         let conditions_json = if sequence == 1 { nodes::conditions(is_ready).to_string().into() } else { Bytes::new() };
         Heartbeat { sequence, conditions_json, ..Heartbeat::default() }
     }
@@ -218,48 +223,47 @@ impl Agent {
         NodeUsage { cpu_nanocores: count * 1_000_000, memory_bytes: count * (10 << 20), pods, ..NodeUsage::default() }
     }
 
-    /// Takes in what a master says; gives what it is to be told.
-    fn take(&self, message: Down) -> Result<Option<Up>> {
+    /// Handles a message from a master and returns the reply, if any.
+    fn handle_message(&self, message: Down) -> Result<Option<Up>> {
         match message {
             Down::PodAssigned(assigned) => {
-                return self
-                    .assigned(&serde_json::from_slice(&assigned.pod_json).context("a pod that cannot be read")?);
+                return self.assigned(&serde_json::from_slice(&assigned.pod_json).context("decode an assigned pod")?);
             }
             Down::PodRemoved(removed) => drop(self.lock().pods.remove(&removed.uid)),
-            Down::NetworkChange(change) => return Ok(self.learn(&change)),
-            Down::SyncComplete(_) => self.lock().complete(),
+            Down::NetworkChange(change) => return Ok(self.handle_network_change(&change)),
+            Down::SyncComplete(_) => self.lock().complete_sync(),
             _ => {}
         }
         Ok(None)
     }
 
-    /// With addresses for pods it is ready, and says so at once.
-    fn learn(&self, told: &NetworkChange) -> Option<Up> {
-        self.network.fetch_max(told.generation, Ordering::Relaxed);
-        let Some(Change::Node(node)) = &told.change else { return None };
+    /// Handles a network change. Once the node has a pod CIDR, it immediately reports that it is ready.
+    fn handle_network_change(&self, update: &NetworkChange) -> Option<Up> {
+        self.network_generation.fetch_max(update.generation, Ordering::Relaxed);
+        let Some(Change::Node(node)) = &update.change else { return None };
         if nodes::number(&node.name) != Some(self.number) || node.pod_cidr.is_empty() {
             return None;
         }
-        if std::mem::replace(&mut self.lock().has_addresses, true) {
+        if std::mem::replace(&mut self.lock().has_pod_cidr, true) {
             return None;
         }
         let conditions_json = nodes::conditions(true).to_string().into();
         Some(Up::Heartbeat(Heartbeat { conditions_json, ..Heartbeat::default() }))
     }
 
-    /// A pod runs as soon as it is here, and has stopped as soon as it is to.
+    /// A pod is running as soon as it is assigned, and terminated as soon as it is being deleted.
     fn assigned(&self, pod: &Value) -> Result<Option<Up>> {
         let text = |field: &str| pod["metadata"][field].as_str().map(str::to_owned);
         let [namespace, name, uid] = [text("namespace"), text("name"), text("uid")]
-            .map(|text| text.context("a pod has a namespace, a name and a uid"));
+            .map(|text| text.context("the pod lacks a namespace, name or uid"));
         let (namespace, name, uid) = (namespace?, name?, uid?);
-        self.lock().told.insert(uid.clone());
+        self.lock().received.insert(uid.clone());
         if text("deletionTimestamp").is_some() {
             self.lock().pods.remove(&uid);
             return Ok(Some(Up::PodTerminated(PodTerminated { namespace, name, uid })));
         }
         if self.lock().pods.insert(uid.clone(), (namespace.clone(), name.clone())).is_none() {
-            self.shared.awaited.has_come(&name);
+            self.shared.pending_pods.notify_running(&name);
         }
         if pod["status"]["phase"] == "Running" {
             return Ok(None);
@@ -273,11 +277,14 @@ impl Agent {
     }
 }
 
-async fn say(up: &mpsc::Sender<NodeUp>, message: Up) -> Result<()> {
-    up.send_timeout(NodeUp { message: Some(message) }, GONE).await.ok().context("the connection takes nothing any more")
+async fn send(up: &mpsc::Sender<NodeUp>, message: Up) -> Result<()> {
+    up.send_timeout(NodeUp { message: Some(message) }, DEAD_TIMEOUT)
+        .await
+        .ok()
+        .context("cannot send: the session is closed or stalled")
 }
 
-/// The status of a pod that has run since it was created.
+/// Returns the status of a pod that has been running since its creation.
 fn running(pod: &Value, address: &str) -> Value {
     let since = &pod["metadata"]["creationTimestamp"];
     let container = |container: &Value| {
@@ -300,11 +307,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pods_that_went_without_a_word_do_not_run_any_more() {
+    fn sync_drops_pods_deleted_while_disconnected() {
         let mut state = State::default();
         state.pods.extend(["a", "b"].map(|uid| (uid.to_owned(), Default::default())));
-        state.told.insert("b".to_owned());
-        state.complete();
+        state.received.insert("b".to_owned());
+        state.complete_sync();
         assert_eq!(state.pods.into_keys().collect::<Vec<_>>(), ["b"]);
     }
 }

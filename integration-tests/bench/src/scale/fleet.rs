@@ -1,4 +1,4 @@
-//! All simulated nodes, and what they know together.
+//! The set of simulated nodes and their shared state.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,46 +15,47 @@ use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{Instant, sleep};
 use xebec_proto::endpoint::Endpoint;
 use xebec_proto::token::JoinToken;
-use xebec_store::world::Timely;
+use xebec_store::environment::PriorityRuntime;
 
 use super::agent::Agent;
 
-/// Connections that are made at the same time. With more, a machine that has masters and nodes on it is late for all of them.
-const AT_ONCE: usize = 64;
-const LOOK: Duration = Duration::from_millis(100);
-/// Files that are no connections.
+/// Limit on concurrent connection attempts. With more, a machine that runs both masters and nodes is too slow for all
+/// of them.
+const MAX_CONCURRENT_CONNECTS: usize = 64;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Allowance for file descriptors that are not connections.
 const OTHER_FILES: u64 = 1_000;
 
-/// What the nodes share.
+/// State shared by all simulated nodes.
 pub(super) struct Shared {
     pub(super) token: JoinToken,
-    /// Through whom they join; at least one.
+    /// The masters to join through. Never empty.
     pub(super) masters: Vec<Endpoint>,
-    /// To connect.
-    pub(super) turns: Semaphore,
-    pub(super) awaited: PendingPods,
-    /// How often a session that stood has ended.
+    /// Permits that limit concurrent connection attempts.
+    pub(super) connect_permits: Semaphore,
+    pub(super) pending_pods: PendingPods,
+    /// Number of established sessions that have ended.
     pub(super) sessions_ended: AtomicUsize,
 }
 
-/// Pods that somebody waits for, by name.
+/// Pods whose start is being waited for, by name.
 #[derive(Default)]
 pub(super) struct PendingPods(Mutex<BTreeMap<String, oneshot::Sender<Instant>>>);
 
 impl PendingPods {
-    /// Tells when a node runs the pod.
+    /// Returns a receiver for the time at which a node starts the pod.
     pub(super) fn expect(&self, name: String) -> oneshot::Receiver<Instant> {
-        let (come, comes) = oneshot::channel();
-        self.lock().insert(name, come);
-        comes
+        let (sender, receiver) = oneshot::channel();
+        self.lock().insert(name, sender);
+        receiver
     }
 
-    /// A node runs it.
-    pub(super) fn has_come(&self, name: &str) {
-        let come = self.lock().remove(name);
-        if let Some(come) = come {
-            // Who has given up waiting need not be told.
-            come.send(Instant::now()).ok();
+    /// Notifies the waiter, if any, that a node runs the pod.
+    pub(super) fn notify_running(&self, name: &str) {
+        let sender = self.lock().remove(name);
+        if let Some(sender) = sender {
+            // The waiter may have given up.
+            sender.send(Instant::now()).ok();
         }
     }
 
@@ -63,27 +64,30 @@ impl PendingPods {
     }
 }
 
-/// The nodes that live.
+/// The simulated nodes that are running.
 pub(super) struct Fleet {
     pub(super) shared: Arc<Shared>,
     agents: Vec<(Arc<Agent>, AbortHandle)>,
     tasks: FuturesUnordered<JoinHandle<Result<()>>>,
-    /// They come before the masters' requests: real nodes do not wait for their masters' processors to send a heartbeat.
-    _threads: Timely,
+    /// These threads take priority over the masters' request handling, because real nodes do not compete with masters
+    /// for CPU to send a heartbeat.
+    _threads: PriorityRuntime,
 }
 
 impl Fleet {
-    /// Has so many nodes join.
+    /// Starts `count` nodes, which join in the background.
     pub(super) fn launch(count: usize, masters: Vec<Endpoint>, token: JoinToken) -> Result<Fleet> {
-        allow_connections(count * masters.len())?;
-        let (turns, awaited) = (Semaphore::new(AT_ONCE), PendingPods::default());
-        let shared = Arc::new(Shared { token, masters, turns, awaited, sessions_ended: AtomicUsize::new(0) });
+        raise_open_file_limit(count * masters.len())?;
+        let (connect_permits, pending_pods) = (Semaphore::new(MAX_CONCURRENT_CONNECTS), PendingPods::default());
+        let shared =
+            Arc::new(Shared { token, masters, connect_permits, pending_pods, sessions_ended: AtomicUsize::new(0) });
         let threads = available_parallelism().map_or(1, usize::from);
-        let (threads, tasks) = (Timely::start("nodes", threads).context("start threads")?, FuturesUnordered::new());
+        let (threads, tasks) =
+            (PriorityRuntime::start("nodes", threads).context("start threads")?, FuturesUnordered::new());
         let agents = (0..count)
             .map(|number| {
                 let agent = Arc::new(Agent::new(number, shared.clone()));
-                let task = threads.spawn(Box::pin(agent.clone().live()));
+                let task = threads.spawn(Box::pin(agent.clone().run()));
                 let abort = task.abort_handle();
                 tasks.push(task);
                 (agent, abort)
@@ -92,12 +96,12 @@ impl Fleet {
         Ok(Fleet { shared, agents, tasks, _threads: threads })
     }
 
-    /// How many have joined.
+    /// Returns the number of nodes that have joined.
     pub(super) fn joined(&self) -> usize {
         self.agents.iter().filter(|(agent, _)| agent.has_joined()).count()
     }
 
-    /// How many pods run on them.
+    /// Returns the number of pods running on all nodes.
     pub(super) fn running(&self) -> usize {
         self.agents.iter().map(|(agent, _)| agent.running()).sum()
     }
@@ -106,51 +110,51 @@ impl Fleet {
         self.shared.sessions_ended.load(Ordering::Relaxed)
     }
 
-    /// So many end without a word.
+    /// Stops `count` nodes abruptly, without notifying the masters.
     pub(super) fn lose(&mut self, count: usize) {
         let count = count.min(self.agents.len());
         self.agents.drain(..count).for_each(|(_, task)| task.abort());
     }
 
-    /// Waits until so many are there, and gives how long that took.
-    pub(super) async fn until(
+    /// Waits until `count` returns `wanted`. Returns how long that took.
+    pub(super) async fn wait_for_count(
         &mut self,
-        what: &str,
+        description: &str,
         count: fn(&Fleet) -> usize,
         wanted: usize,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Duration> {
-        let begin = Instant::now();
+        let start = Instant::now();
         while count(self) != wanted {
             self.check()?;
-            ensure!(begin.elapsed() < patience, "{} of {wanted} {what} within {patience:?}", count(self));
-            sleep(LOOK).await;
+            ensure!(start.elapsed() < timeout, "{} of {wanted} {description} within {timeout:?}", count(self));
+            sleep(POLL_INTERVAL).await;
         }
-        Ok(begin.elapsed())
+        Ok(start.elapsed())
     }
 
-    /// An error if a node was refused.
+    /// Returns an error if a node's join was rejected.
     fn check(&mut self) -> Result<()> {
         while let Some(ended) = self.tasks.next().now_or_never().flatten() {
             match ended {
-                // It was lost, as was wanted.
+                // The node was stopped on purpose.
                 Err(error) if error.is_cancelled() => {}
-                ended => ended.context("a simulated node")??,
+                ended => ended.context("run a simulated node")??,
             }
         }
         Ok(())
     }
 }
 
-/// Raises the bound of this process if it must be.
-fn allow_connections(count: usize) -> Result<()> {
+/// Raises this process's open file limit if needed for `count` connections.
+fn raise_open_file_limit(count: usize) -> Result<()> {
     let wanted = count as u64 + OTHER_FILES;
-    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).context("find out how many files may be open")?;
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).context("read the open file limit")?;
     ensure!(
         wanted <= hard,
-        "{wanted} files must be open at once, and {hard} may be: raise it with `ulimit -Hn {wanted}`"
+        "{wanted} open files are needed, but the hard limit is {hard}: raise it with `ulimit -Hn {wanted}`"
     );
-    setrlimit(Resource::RLIMIT_NOFILE, soft.max(wanted), hard).context("have more files open")
+    setrlimit(Resource::RLIMIT_NOFILE, soft.max(wanted), hard).context("raise the open file limit")
 }
 
 #[cfg(test)]
@@ -158,12 +162,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_waits_for_a_pod_hears_of_it_once() {
-        let awaited = PendingPods::default();
-        let (first, other) = (awaited.expect("a".to_owned()), awaited.expect("b".to_owned()));
-        ["c", "a", "a"].iter().for_each(|name| awaited.has_come(name));
+    async fn waiter_is_notified_once_and_only_for_its_pod() {
+        let pending_pods = PendingPods::default();
+        let (first, other) = (pending_pods.expect("a".to_owned()), pending_pods.expect("b".to_owned()));
+        ["c", "a", "a"].iter().for_each(|name| pending_pods.notify_running(name));
         assert!(first.await.is_ok());
-        drop(awaited);
+        drop(pending_pods);
         assert!(other.await.is_err());
     }
 }

@@ -1,11 +1,12 @@
-//! Three masters with thousands of simulated nodes, which speak as agents do and run nothing.
+//! Scale benchmark: three masters with thousands of simulated nodes, which use the agent protocol but run no
+//! containers.
 //!
 //! ```text
-//!  workload ── client ──HTTP/2──► three masters ◄──gRPC sessions── fleet ── agent, a task for each node
-//!      └─ Deployments, single pods                                   └─ knows which pods run, as their nodes see it
+//!  workload ── client ──HTTP/2──► three masters ◄──gRPC sessions── fleet ── agent, one task per node
+//!      └─ Deployments, single pods                                   └─ tracks running pods as their nodes see them
 //! ```
 //!
-//! All nodes are in this process, apart from the masters', whose memory and CPU time are measured.
+//! All nodes run in this process. The masters are separate processes, whose memory and CPU time are measured.
 
 mod agent;
 mod fleet;
@@ -22,48 +23,48 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 use xebec_proto::endpoint::Endpoint;
 
-use crate::api::load::Callers;
-use crate::api::rig::{Cluster, Contestant, Program};
+use crate::api::load::ClientPool;
+use crate::api::rig::{Candidate, Cluster, ServerKind};
 use crate::nodes::CLUSTER_CIDR;
-use crate::report::figure::{self, Figure};
+use crate::report::measurement::{self, Measurement};
 use crate::report::megabytes;
 use fleet::Fleet;
 use readers::Readers;
 
-/// As many as there are by default.
+/// The default number of masters.
 const MASTERS: usize = 3;
 const CLIENTS: usize = 30;
-/// On each node, unless a number of pods is named.
-const PODS_A_NODE: usize = 30;
-/// For something to happen to all of them; and how much longer for each thousand pods.
-const PATIENCE: Duration = Duration::from_secs(120);
-const FOR_A_THOUSAND: Duration = Duration::from_secs(10);
-const LOOK: Duration = Duration::from_millis(500);
-/// Time for masters to put their house in order before they are looked at.
-const SETTLE: Duration = Duration::from_secs(5);
+/// Used unless `--pods` is set.
+const PODS_PER_NODE: usize = 30;
+/// Base timeout for a step that involves all nodes or pods. The next constant is added per thousand pods.
+const BASE_STEP_TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT_PER_THOUSAND_PODS: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time for the masters to finish background work before they are measured.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 
-/// What is chosen on the command line.
+/// Command-line options of the scale benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Plan {
-    /// 5,000 nodes with 150,000 pods, and a heartbeat each 4 s
+    /// Run 5,000 nodes with 150,000 pods and a heartbeat every 4 s
     #[arg(long, conflicts_with_all = ["nodes", "pods", "heartbeat"])]
     pub full: bool,
-    /// Simulated nodes
+    /// Number of simulated nodes
     #[arg(long, default_value_t = 1_000)]
     pub nodes: usize,
-    /// Pods on them [default: 30 on each]
+    /// Total number of pods [default: 30 per node]
     #[arg(long)]
     pub pods: Option<usize>,
-    /// Seconds between two heartbeats of a node
+    /// Heartbeat interval of each node, in seconds
     #[arg(long, default_value_t = 1)]
     pub heartbeat: u64,
-    /// Single pods whose start is timed
+    /// Number of single pods whose startup is timed
     #[arg(long, default_value_t = 300)]
     pub singles: usize,
-    /// Nodes that are lost at once
+    /// Number of nodes that fail at the same time
     #[arg(long, default_value_t = 50)]
     pub lost: usize,
-    /// Seconds for which the masters are at rest
+    /// Duration of the idle measurement, in seconds
     #[arg(long, default_value_t = 30)]
     pub rest: u64,
 }
@@ -78,65 +79,70 @@ impl Plan {
     }
 
     fn pods(&self) -> usize {
-        self.pods.unwrap_or(self.nodes() * PODS_A_NODE)
+        self.pods.unwrap_or(self.nodes() * PODS_PER_NODE)
     }
 
-    fn patience(&self) -> Duration {
-        PATIENCE + FOR_A_THOUSAND.mul_f64(self.pods() as f64 / 1_000.0)
+    fn step_timeout(&self) -> Duration {
+        BASE_STEP_TIMEOUT + TIMEOUT_PER_THOUSAND_PODS.mul_f64(self.pods() as f64 / 1_000.0)
     }
 }
 
-/// Runs the plan. Prints as it goes, and a table at the end. Gives how many demands are not met.
+/// Runs the plan. Prints each result as it arrives, and a table at the end. Returns the number of missed targets.
 pub async fn measure(plan: &Plan, xebec: PathBuf, dir: &Path) -> Result<usize> {
-    ensure!(plan.lost < plan.nodes(), "of {} nodes {} cannot be lost: name fewer with --lost", plan.nodes(), plan.lost);
+    ensure!(
+        plan.lost < plan.nodes(),
+        "the cluster has {} nodes, so {} cannot fail: set --lost to a smaller number",
+        plan.nodes(),
+        plan.lost
+    );
     let flags =
         vec![format!("--cluster-cidr={CLUSTER_CIDR}"), format!("--node-heartbeat-interval={}s", plan.heartbeat())];
-    let program = Program::Xebec { path: xebec, masters: MASTERS, flags };
-    let cluster = Cluster::start(&Contestant { name: "xebec".to_owned(), program }, dir).await?;
-    let callers = Callers::connect(&cluster, CLIENTS).await?;
+    let binary = ServerKind::Xebec { path: xebec, masters: MASTERS, flags };
+    let cluster = Cluster::start(&Candidate { name: "xebec".to_owned(), program: binary }, dir).await?;
+    let callers = ClientPool::connect(&cluster, CLIENTS).await?;
     let masters = cluster.addresses().iter().map(|address| Endpoint::new(address.ip().to_string(), address.port()));
     let readers = Readers::start(&cluster).await?;
     let fleet = Fleet::launch(plan.nodes(), masters.collect(), cluster.agent_token()?)?;
     let mut scale = Scale { plan, cluster, callers, fleet, figures: Vec::new() };
-    let joined = scale.join().await.context("have nodes join")?;
-    scale.fill().await.context("fill the nodes")?;
-    scale.judge_overload(readers, &joined).await.context("see what the load has done")?;
-    scale.rest().await.context("look at masters at rest")?;
-    scale.start_singles().await.context("start single pods")?;
+    let joined = scale.join().await.context("join the nodes")?;
+    scale.fill().await.context("fill the nodes with pods")?;
+    scale.check_overload(readers, &joined).await.context("check the effects of overload")?;
+    scale.rest().await.context("measure the idle masters")?;
+    scale.start_single_pods().await.context("start single pods")?;
     scale.lose_nodes().await.context("replace the pods of lost nodes")?;
-    figure::print(&scale.figures);
+    measurement::print(&scale.figures);
     Ok(scale.figures.iter().filter(|figure| figure.is_met() == Some(false)).count())
 }
 
 struct Scale<'a> {
     plan: &'a Plan,
     fleet: Fleet,
-    callers: Callers,
+    callers: ClientPool,
     cluster: Cluster,
-    figures: Vec<Figure>,
+    figures: Vec<Measurement>,
 }
 
 impl Scale<'_> {
-    /// Until the API says of all that they are ready.
+    /// Waits until the API reports all nodes as Ready.
     async fn join(&mut self) -> Result<ReadySince> {
-        let (nodes, begin, before) = (self.plan.nodes(), Instant::now(), self.cluster.usage()?.cpu);
-        self.fleet.until("nodes have joined", Fleet::joined, nodes, self.plan.patience()).await?;
+        let (nodes, start, before) = (self.plan.nodes(), Instant::now(), self.cluster.usage()?.cpu);
+        self.fleet.wait_for_count("nodes have joined", Fleet::joined, nodes, self.plan.step_timeout()).await?;
         self.reconnect().await?;
         let mut ready = self.ready_nodes().await?;
         while ready.len() < nodes {
-            ensure!(begin.elapsed() < self.plan.patience(), "not all nodes are ready in time");
-            sleep(LOOK).await;
+            ensure!(start.elapsed() < self.plan.step_timeout(), "timed out waiting for all nodes to be ready");
+            sleep(POLL_INTERVAL).await;
             ready = self.ready_nodes().await?;
         }
-        let most = 5.0 * nodes as f64 / 1_000.0;
-        self.say(format!("{nodes} nodes join"), begin.elapsed().as_secs_f64(), "s", Some(most));
-        self.say_cpu("node", before, nodes)?;
+        let limit = 5.0 * nodes as f64 / 1_000.0;
+        self.record(format!("{nodes} nodes join"), start.elapsed().as_secs_f64(), "s", Some(limit));
+        self.record_cpu("node", before, nodes)?;
         Ok(ready)
     }
 
-    /// Masters end connections on which nobody has asked for anything for long.
+    /// Reconnects, because masters close connections that have been idle for long.
     async fn reconnect(&mut self) -> Result<()> {
-        self.callers = Callers::connect(&self.cluster, CLIENTS).await?;
+        self.callers = ClientPool::connect(&self.cluster, CLIENTS).await?;
         Ok(())
     }
 
@@ -147,80 +153,80 @@ impl Scale<'_> {
 
     async fn fill(&mut self) -> Result<()> {
         let pods = self.plan.pods();
-        let (begin, before) = (Instant::now(), self.cluster.usage()?.cpu);
+        let (start, before) = (Instant::now(), self.cluster.usage()?.cpu);
         workload::deploy(&self.callers, pods).await?;
-        self.until_all_run().await?;
-        let rate = pods as f64 / begin.elapsed().as_secs_f64();
-        self.say(format!("{pods} pods of Deployments, created to running"), rate, "/s", None);
-        self.say_cpu("pod", before, pods)
+        self.wait_all_running().await?;
+        let rate = pods as f64 / start.elapsed().as_secs_f64();
+        self.record(format!("{pods} pods of Deployments, created to running"), rate, "/s", None);
+        self.record_cpu("pod", before, pods)
     }
 
-    /// Masters have had more to do than they could. That may have made them slow, and nothing else.
-    async fn judge_overload(&mut self, readers: Readers, joined: &ReadySince) -> Result<()> {
+    /// Checks that the overload made the masters slow at worst, and caused no failures.
+    async fn check_overload(&mut self, readers: Readers, joined: &ReadySince) -> Result<()> {
         let (reads, failed) = readers.stop().await;
-        self.say("reads from each master meanwhile, p99", millis(reads.p99), "ms", None);
-        self.say(format!("failed of these {} reads", reads.count), failed as f64, "", Some(0.0));
-        self.say("sessions of nodes that ended meanwhile", self.fleet.sessions_ended() as f64, "", Some(0.0));
+        self.record("reads from each master under load, p99", millis(reads.p99), "ms", None);
+        self.record(format!("failed reads out of {}", reads.count), failed as f64, "", Some(0.0));
+        self.record("node sessions that ended under load", self.fleet.sessions_ended() as f64, "", Some(0.0));
         self.reconnect().await?;
         let ready = self.ready_nodes().await?;
-        self.say("nodes falsely NotReady meanwhile", joined.difference(&ready).count() as f64, "", Some(0.0));
+        self.record("nodes falsely NotReady under load", joined.difference(&ready).count() as f64, "", Some(0.0));
         Ok(())
     }
 
-    /// What the masters have taken for each of so many, since they had taken `before`.
-    fn say_cpu(&mut self, each: &str, before: Duration, count: usize) -> Result<()> {
-        let taken = millis(self.cluster.usage()?.cpu - before) / count.max(1) as f64;
-        self.say(format!("CPU time of the masters for each {each}, together"), taken, "ms", None);
+    /// Records the CPU time that the masters used since `before`, divided by `count`.
+    fn record_cpu(&mut self, object: &str, before: Duration, count: usize) -> Result<()> {
+        let cpu_millis = millis(self.cluster.usage()?.cpu - before) / count.max(1) as f64;
+        self.record(format!("total CPU time of the masters per {object}"), cpu_millis, "ms", None);
         Ok(())
     }
 
-    async fn until_all_run(&mut self) -> Result<Duration> {
-        self.fleet.until("pods run", Fleet::running, self.plan.pods(), self.plan.patience()).await
+    async fn wait_all_running(&mut self) -> Result<Duration> {
+        self.fleet.wait_for_count("pods run", Fleet::running, self.plan.pods(), self.plan.step_timeout()).await
     }
 
     async fn rest(&mut self) -> Result<()> {
-        sleep(SETTLE).await;
-        let (before, begin) = (self.cluster.usage()?, Instant::now());
+        sleep(SETTLE_TIME).await;
+        let (before, start) = (self.cluster.usage()?, Instant::now());
         sleep(Duration::from_secs(self.plan.rest.max(1))).await;
         let usage = self.cluster.usage()?;
-        let percent = 100.0 * (usage.cpu - before.cpu).as_secs_f64() / begin.elapsed().as_secs_f64();
-        self.say("CPU of the masters at rest, together", percent, "% of a core", Some(30.0));
-        self.say("memory (PSS) of the masters at rest, together", megabytes(usage.proportional), "MB", Some(3_072.0));
+        let percent = 100.0 * (usage.cpu - before.cpu).as_secs_f64() / start.elapsed().as_secs_f64();
+        self.record("total CPU of the idle masters", percent, "% of a core", Some(30.0));
+        self.record("total memory (PSS) of the idle masters", megabytes(usage.proportional), "MB", Some(3_072.0));
         Ok(())
     }
 
-    async fn start_singles(&mut self) -> Result<()> {
+    async fn start_single_pods(&mut self) -> Result<()> {
         self.reconnect().await?;
-        let figures = workload::start_each(&self.callers, &self.fleet.shared.awaited, self.plan.singles).await?;
-        self.say("one pod from created to running, p50", millis(figures.p50), "ms", Some(150.0));
-        self.say("one pod from created to running, p99", millis(figures.p99), "ms", Some(400.0));
-        self.until_all_run().await.map(drop)
+        let figures = workload::start_each(&self.callers, &self.fleet.shared.pending_pods, self.plan.singles).await?;
+        self.record("one pod from created to running, p50", millis(figures.p50), "ms", Some(150.0));
+        self.record("one pod from created to running, p99", millis(figures.p99), "ms", Some(400.0));
+        self.wait_all_running().await.map(drop)
     }
 
     async fn lose_nodes(&mut self) -> Result<()> {
         let before = self.fleet.running();
         self.fleet.lose(self.plan.lost);
         let (nodes, pods) = (self.plan.lost, before - self.fleet.running());
-        let took = self.until_all_run().await?;
-        // Nodes may be silent for four heartbeats.
-        let most = 26.0 + 4.0 * self.plan.heartbeat() as f64;
-        self.say(
+        let took = self.wait_all_running().await?;
+        // A node may miss four heartbeats before it counts as lost.
+        let limit = 26.0 + 4.0 * self.plan.heartbeat() as f64;
+        self.record(
             format!("{nodes} nodes lost until their {pods} pods run elsewhere"),
             took.as_secs_f64(),
             "s",
-            Some(most),
+            Some(limit),
         );
         Ok(())
     }
 
-    fn say(&mut self, what: impl Into<String>, number: f64, unit: &'static str, most: Option<f64>) {
-        let figure = Figure::new(what, number, unit, most);
-        figure::print_figure(&figure);
+    fn record(&mut self, label: impl Into<String>, number: f64, unit: &'static str, limit: Option<f64>) {
+        let figure = Measurement::new(label, number, unit, limit);
+        measurement::print_measurement(&figure);
         self.figures.push(figure);
     }
 }
 
-/// The names of nodes that are ready, and since when each is.
+/// The name of each ready node and the time at which it became ready.
 type ReadySince = BTreeSet<(String, String)>;
 
 fn ready_since(node: &Value) -> Option<(String, String)> {
@@ -240,15 +246,15 @@ mod tests {
     use super::*;
 
     #[derive(clap::Parser)]
-    struct Line {
+    struct Cli {
         #[command(flatten)]
         plan: Plan,
     }
 
     #[test]
-    fn each_node_has_thirty_pods_unless_a_number_is_named() {
+    fn pod_count_defaults_to_thirty_per_node() {
         let sizes = |line: &str| {
-            let plan = Line::parse_from(format!("bench {line}").split_whitespace()).plan;
+            let plan = Cli::parse_from(format!("bench {line}").split_whitespace()).plan;
             (plan.nodes(), plan.pods())
         };
         assert_eq!(sizes(""), (1_000, 30_000));

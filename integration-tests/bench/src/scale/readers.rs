@@ -1,4 +1,4 @@
-//! Users who read from each master while it has more to do than it can: they may have to wait, and must get an answer.
+//! Clients that read from each master while it is overloaded. Their reads may be slow but must succeed.
 
 use std::time::Duration;
 
@@ -11,22 +11,22 @@ use tokio_util::sync::CancellationToken;
 
 use crate::api::client::Connection;
 use crate::api::rig::Cluster;
-use crate::load::{Figures, micros};
+use crate::load::{RunStats, micros};
 
 const PATH: &str = "/api/v1/namespaces/default";
-const PAUSE: Duration = Duration::from_millis(200);
+const READ_INTERVAL: Duration = Duration::from_millis(200);
 
-/// They read until they are stopped.
+/// Tasks that read until they are stopped.
 pub(super) struct Readers {
     tasks: JoinSet<Reads>,
     stop: CancellationToken,
-    begin: Instant,
+    started_at: Instant,
 }
 
 #[derive(Default)]
 struct Reads {
-    /// Microseconds that each took.
-    took: Vec<u32>,
+    /// Latency of each read, in microseconds.
+    latencies: Vec<u32>,
     failed: usize,
 }
 
@@ -36,26 +36,29 @@ impl Readers {
         for master in 0..cluster.addresses().len() {
             tasks.spawn(read(cluster.connect(master).await.context("connect a reader")?, stop.clone()));
         }
-        Ok(Readers { tasks, stop, begin: Instant::now() })
+        Ok(Readers { tasks, stop, started_at: Instant::now() })
     }
 
-    /// How long reads took, and how many failed.
-    pub(super) async fn stop(self) -> (Figures, usize) {
+    /// Stops the readers. Returns the read latencies and the number of failed reads.
+    pub(super) async fn stop(self) -> (RunStats, usize) {
         self.stop.cancel();
-        let all = self.tasks.join_all().await;
-        let failed = all.iter().map(|reads| reads.failed).sum();
-        (Figures::new(all.into_iter().flat_map(|reads| reads.took).collect(), self.begin.elapsed()), failed)
+        let results = self.tasks.join_all().await;
+        let failed = results.iter().map(|reads| reads.failed).sum();
+        (
+            RunStats::new(results.into_iter().flat_map(|reads| reads.latencies).collect(), self.started_at.elapsed()),
+            failed,
+        )
     }
 }
 
 async fn read(connection: Connection, stop: CancellationToken) -> Reads {
     let mut reads = Reads::default();
-    while stop.run_until_cancelled(sleep(PAUSE)).await.is_some() {
+    while stop.run_until_cancelled(sleep(READ_INTERVAL)).await.is_some() {
         let sent = Instant::now();
-        let answer = connection.ask(Method::GET, PATH, Bytes::new()).await;
-        reads.took.push(micros(sent.elapsed()));
-        if let Err(error) = answer.and_then(|answer| answer.expect(200).map(drop)) {
-            tracing::warn!(error = format!("{error:#}"), "a read has failed");
+        let response = connection.request(Method::GET, PATH, Bytes::new()).await;
+        reads.latencies.push(micros(sent.elapsed()));
+        if let Err(error) = response.and_then(|response| response.expect(200).map(drop)) {
+            tracing::warn!(error = format!("{error:#}"), "read failed");
             reads.failed += 1;
         }
     }

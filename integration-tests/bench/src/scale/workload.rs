@@ -1,4 +1,4 @@
-//! What is asked of the cluster: Deployments that fill it, and single pods whose start is timed.
+//! The workload: Deployments that fill the cluster, and single pods whose startup is timed.
 
 use std::time::Duration;
 
@@ -9,43 +9,48 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 use super::fleet::PendingPods;
-use crate::api::load::{Callers, Pods};
-use crate::load::{Figures, micros};
+use crate::api::load::{ClientPool, Pods};
+use crate::load::{RunStats, micros};
 
-/// Pods of a Deployment.
+/// Pods per Deployment.
 const REPLICAS: usize = 100;
 const NAMESPACE: &str = "bench";
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/bench/deployments";
-/// A pod that does not run by then is an error.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for a single pod to start.
+const POD_START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Makes Deployments with so many pods together.
-pub(super) async fn deploy(callers: &Callers, pods: usize) -> Result<()> {
-    Pods::new(NAMESPACE).open(callers.connection(0)).await?;
-    let deployments = sizes(pods).enumerate().map(|(number, replicas)| deployment(number, replicas).to_string());
+/// Creates Deployments with `pods` replicas in total.
+pub(super) async fn deploy(callers: &ClientPool, pods: usize) -> Result<()> {
+    Pods::new(NAMESPACE).create_namespace(callers.connection(0)).await?;
+    let deployments =
+        replica_counts(pods).enumerate().map(|(number, replicas)| deployment(number, replicas).to_string());
     callers.create_all(DEPLOYMENTS, deployments).await.context("create Deployments").map(drop)
 }
 
-/// Creates one pod after the other, through each master in turn. Gives how long each took from the sending of its create until its node
-/// ran it. They are deleted again.
-pub(super) async fn start_each(callers: &Callers, awaited: &PendingPods, count: usize) -> Result<Figures> {
-    let (begin, mut took) = (Instant::now(), Vec::with_capacity(count));
+/// Creates and deletes `count` pods one at a time, through each master in turn. Returns the latencies from sending the
+/// create request until the node ran the pod.
+pub(super) async fn start_each(callers: &ClientPool, pending_pods: &PendingPods, count: usize) -> Result<RunStats> {
+    let (start, mut latencies) = (Instant::now(), Vec::with_capacity(count));
     let collection = Pods::new(NAMESPACE).collection();
     for number in 0..count {
         let (name, connection) = (format!("single-{number}"), callers.connection(number));
-        let runs = awaited.expect(name.clone());
+        let running = pending_pods.expect(name.clone());
         let pod = json!({"metadata": {"name": name}, "spec": spec()}).to_string();
         let sent = Instant::now();
-        connection.ask(Method::POST, &collection, pod.into()).await?.expect(201)?;
-        let ran = timeout(PATIENCE, runs).await.with_context(|| format!("{name} does not run within {PATIENCE:?}"))?;
-        took.push(micros(ran.context("nobody says when a pod runs")?.saturating_duration_since(sent)));
-        connection.ask(Method::DELETE, &format!("{collection}/{name}"), Bytes::new()).await?.expect(200)?;
+        connection.request(Method::POST, &collection, pod.into()).await?.expect(201)?;
+        let running_at = timeout(POD_START_TIMEOUT, running)
+            .await
+            .with_context(|| format!("pod {name} is not running after {POD_START_TIMEOUT:?}"))?;
+        latencies.push(micros(
+            running_at.context("the pod's start notification was dropped")?.saturating_duration_since(sent),
+        ));
+        connection.request(Method::DELETE, &format!("{collection}/{name}"), Bytes::new()).await?.expect(200)?;
     }
-    Ok(Figures::new(took, begin.elapsed()))
+    Ok(RunStats::new(latencies, start.elapsed()))
 }
 
-fn sizes(pods: usize) -> impl Iterator<Item = usize> {
-    (0..pods).step_by(REPLICAS).map(move |before| REPLICAS.min(pods - before))
+fn replica_counts(pods: usize) -> impl Iterator<Item = usize> {
+    (0..pods).step_by(REPLICAS).map(move |assigned| REPLICAS.min(pods - assigned))
 }
 
 fn deployment(number: usize, replicas: usize) -> Value {
@@ -69,8 +74,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deployments_have_all_pods_together() {
-        assert_eq!(sizes(250).collect::<Vec<_>>(), [100, 100, 50]);
-        assert_eq!(sizes(0).count(), 0);
+    fn replica_counts_add_up_to_the_pod_count() {
+        assert_eq!(replica_counts(250).collect::<Vec<_>>(), [100, 100, 50]);
+        assert_eq!(replica_counts(0).count(), 0);
     }
 }

@@ -1,12 +1,12 @@
-//! Our scheduler beside kube-scheduler, both over our API.
+//! Compares Xebec's scheduler with kube-scheduler, both against Xebec's API server.
 //!
 //! ```text
-//!  report ── turn ── client ──HTTP/2──► xebec server ◄── kube-scheduler      only the pods that ask for it
-//!              │                             └ its own scheduler             all others
-//!            stage: a new master with simulated nodes for each turn
+//!  report ── turn ── client ──HTTP/2──► xebec server ◄── kube-scheduler      pods with its schedulerName
+//!              │                             └ built-in scheduler            all other pods
+//!            stage: a new master with simulated nodes for each run
 //! ```
 //!
-//! Whoever's turn it is has the machine to itself. Where the pods went is checked against what they asked for.
+//! Only one scheduler is measured on the machine at a time. Placements are checked against the pods' constraints.
 
 mod plan;
 mod report;
@@ -14,6 +14,8 @@ mod shape;
 mod stage;
 mod turn;
 
-pub use plan::{Plan, Programs};
+pub use plan::{Binaries, Plan};
 pub use report::compare;
 pub use shape::Shape;
+
+pub use crate::compat::deprecated_scheduler_aliases::*;

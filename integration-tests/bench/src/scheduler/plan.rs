@@ -1,4 +1,4 @@
-//! What is measured, and of whom.
+//! Options of the scheduler benchmark, and the binaries that it runs.
 
 use std::path::PathBuf;
 
@@ -6,22 +6,22 @@ use clap::{Args, ValueEnum};
 
 use super::Shape;
 
-/// What is chosen on the command line.
+/// Command-line options.
 #[derive(Args, Clone, Debug)]
 pub struct Plan {
-    /// Only pods of these shapes
+    /// Run only these pod shapes
     #[arg(long, value_delimiter = ',')]
     pub shapes: Vec<Shape>,
-    /// Simulated nodes, in ten zones
+    /// Number of simulated nodes, in ten zones
     #[arg(long, default_value_t = 5_000)]
     pub nodes: usize,
-    /// Pods of each shape; of those that share no node no more than there are nodes
+    /// Number of pods per shape; at most one per node for shapes that cannot share a node
     #[arg(long, default_value_t = 2_000)]
     pub pods: usize,
-    /// Clients that create them
+    /// Number of clients that create the pods
     #[arg(long, default_value_t = 32)]
     pub clients: usize,
-    /// Turns of each scheduler, with each shape
+    /// Number of runs per scheduler and shape
     #[arg(long, default_value_t = 1)]
     pub rounds: usize,
 }
@@ -32,11 +32,11 @@ impl Plan {
     }
 }
 
-/// What runs.
+/// The binaries under test.
 #[derive(Clone, Debug)]
-pub struct Programs {
-    /// Ours, with its scheduler.
+pub struct Binaries {
+    /// The `xebec` binary, which includes its scheduler.
     pub xebec: PathBuf,
-    /// The other scheduler; none: ours alone.
+    /// The baseline. If `None`, only Xebec is measured.
     pub kube_scheduler: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! The comparison: whose turn it is, and what is said about it.
+//! Runs each scheduler with each pod shape and reports the results.
 
 use std::path::Path;
 
@@ -6,57 +6,58 @@ use anyhow::{Context, Result};
 
 use super::shape::Shape;
 use super::stage::Scheduler;
-use super::turn::{RunResult, play};
-use super::{Plan, Programs};
+use super::turn::{RunResult, run_once};
+use super::{Binaries, Plan};
 use crate::report::machine::load_average;
 use crate::report::row::{Column, Goal, Row, Value};
 use crate::report::table;
 
-/// Runs the plan. Prints as it goes, and a table at the end. Gives for how many pods ours found no node.
-pub async fn compare(plan: &Plan, programs: &Programs, dir: &Path) -> Result<usize> {
-    let other = programs.kube_scheduler.as_deref().map(Scheduler::Kubernetes);
-    let schedulers: Vec<Scheduler<'_>> = [Scheduler::Ours].into_iter().chain(other).collect();
-    let (mut rows, mut left_over) = (Vec::new(), 0);
+/// Runs the plan. Prints each result as it arrives, and a table at the end. Returns the number of pods that Xebec left
+/// unscheduled.
+pub async fn compare(plan: &Plan, binaries: &Binaries, dir: &Path) -> Result<usize> {
+    let other = binaries.kube_scheduler.as_deref().map(Scheduler::Kubernetes);
+    let schedulers: Vec<Scheduler<'_>> = [Scheduler::Xebec].into_iter().chain(other).collect();
+    let (mut rows, mut unscheduled) = (Vec::new(), 0);
     for shape in plan.shapes() {
-        let mut all = Vec::new();
+        let mut all_results = Vec::new();
         for scheduler in &schedulers {
-            let turns = turns(plan, programs, *scheduler, *shape, dir).await;
+            let turns = turns(plan, binaries, *scheduler, *shape, dir).await;
             let turns = turns.with_context(|| format!("{} with {} pods", scheduler.name(), shape.name()))?;
-            all.push((scheduler.name(), turns));
+            all_results.push((scheduler.name(), turns));
         }
-        left_over += all[0].1.iter().map(|played| played.left_over).sum::<usize>();
-        let about = said(*shape, &all);
-        about.iter().for_each(table::print_row);
-        rows.extend(about);
+        unscheduled += all_results[0].1.iter().map(|result| result.unscheduled).sum::<usize>();
+        let shape_rows = result_rows(*shape, &all_results);
+        shape_rows.iter().for_each(table::print_row);
+        rows.extend(shape_rows);
     }
     table::print(&rows);
-    Ok(left_over)
+    Ok(unscheduled)
 }
 
 async fn turns(
     plan: &Plan,
-    programs: &Programs,
+    binaries: &Binaries,
     scheduler: Scheduler<'_>,
     shape: Shape,
     dir: &Path,
 ) -> Result<Vec<RunResult>> {
     let mut turns = Vec::new();
     for _ in 0..plan.rounds.max(1) {
-        turns.push(play(plan, programs, scheduler, shape, dir).await?);
+        turns.push(run_once(plan, binaries, scheduler, shape, dir).await?);
     }
     Ok(turns)
 }
 
-/// The rate, who got a node at all, and how evenly.
-fn said(shape: Shape, all: &[(&str, Vec<RunResult>)]) -> [Row; 3] {
-    let row = |what: &str, unit: &'static str, goal: Goal, value: fn(&RunResult) -> Value| {
-        let columns = all.iter().map(|(name, turns)| Column::of(name, turns.iter().map(value))).collect();
-        Row { load_average: load_average(), ..Row::new(format!("{what}, {}", shape.name()), unit, columns, goal) }
+/// Returns rows for the throughput, the number of scheduled pods and the skew.
+fn result_rows(shape: Shape, all_results: &[(&str, Vec<RunResult>)]) -> [Row; 3] {
+    let row = |label: &str, unit: &'static str, goal: Goal, value: fn(&RunResult) -> Value| {
+        let columns = all_results.iter().map(|(name, turns)| Column::of(name, turns.iter().map(value))).collect();
+        Row { load_average: load_average(), ..Row::new(format!("{label}, {}", shape.name()), unit, columns, goal) }
     };
     [
-        row("pods created and bound", "/s", Goal::AtLeast(3.0), |played| Value::of(&played.figures, played.cpu)),
-        row("pods with a node", "", Goal::AtLeast(1.0), |played| Value::plain(played.figures.count as f64)),
-        row("skew", "pods", Goal::AtMost(1.0), |played| Value::plain(played.skew as f64)),
+        row("pods created and bound", "/s", Goal::AtLeast(3.0), |result| Value::of(&result.figures, result.cpu)),
+        row("pods scheduled", "", Goal::AtLeast(1.0), |result| Value::plain(result.figures.count as f64)),
+        row("skew", "pods", Goal::AtMost(1.0), |result| Value::plain(result.skew as f64)),
     ]
 }
 
@@ -65,21 +66,21 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::load::Figures;
+    use crate::load::RunStats;
 
     #[test]
-    fn three_times_the_rate_is_asked_for_as_many_pods_and_no_more_skew() {
-        let turn = |millis: u64, skew: usize| RunResult {
-            figures: Figures::new(vec![5; 6], Duration::from_millis(millis)),
-            left_over: 0,
+    fn targets_are_triple_rate_equal_pod_count_and_no_more_skew() {
+        let run_result = |millis: u64, skew: usize| RunResult {
+            figures: RunStats::new(vec![5; 6], Duration::from_millis(millis)),
+            unscheduled: 0,
             skew,
             cpu: Duration::ZERO,
         };
-        let met = |ours: RunResult, theirs: RunResult| {
-            let rows = said(Shape::Basic, &[("xebec", vec![ours]), ("kube-scheduler", vec![theirs])]);
+        let met = |xebec: RunResult, baseline: RunResult| {
+            let rows = result_rows(Shape::Basic, &[("xebec", vec![xebec]), ("kube-scheduler", vec![baseline])]);
             rows.map(|row| row.pairs().next().and_then(|pair| pair.goal.is_met(pair.ratio())))
         };
-        assert_eq!(met(turn(100, 0), turn(400, 0)), [Some(true); 3]);
-        assert_eq!(met(turn(100, 2), turn(200, 1)), [Some(false), Some(true), Some(false)]);
+        assert_eq!(met(run_result(100, 0), run_result(400, 0)), [Some(true); 3]);
+        assert_eq!(met(run_result(100, 2), run_result(200, 1)), [Some(false), Some(true), Some(false)]);
     }
 }

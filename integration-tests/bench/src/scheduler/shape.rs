@@ -1,4 +1,4 @@
-//! What pods ask for, and whether they got it.
+//! The scheduling constraints of the benchmark pods, and checks that placements satisfy them.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,23 @@ use serde_json::{Value, json};
 
 use crate::nodes::{self, DISK, HOST, SSD, ZONE, ZONES};
 
-/// The class of pods before which others must go.
+/// The PriorityClass of the preempting pods.
 pub(super) const URGENT: &str = "urgent";
 
-/// Pods that ask for the same things.
+/// A set of scheduling constraints shared by a group of pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Shape {
-    /// CPU and memory
+    /// CPU and memory requests only
     Basic,
-    /// A kind of disk
+    /// Node affinity to a disk type
     NodeAffinity,
-    /// The zone of the others
+    /// Pod affinity: all pods in one zone
     PodAffinity,
-    /// A node without any of the others
+    /// Pod anti-affinity: one pod per node
     PodAntiAffinity,
-    /// As many in each zone
+    /// Even spread across zones
     TopologySpread,
-    /// The room of a less important pod
+    /// Preemption of a lower-priority pod
     Preemption,
     /// Each of the first five in turn
     Mixed,
@@ -33,11 +33,11 @@ pub enum Shape {
 const MIXTURE: [Shape; 5] =
     [Shape::Basic, Shape::NodeAffinity, Shape::PodAffinity, Shape::PodAntiAffinity, Shape::TopologySpread];
 
-/// A pod and the node that it went to, by their numbers.
+/// A pod number and the number of its node.
 pub(super) type Placement = (usize, usize);
 
 impl Shape {
-    /// For people, and the label of its pods.
+    /// The display name, also used as the label value of the pods.
     pub(super) fn name(self) -> &'static str {
         match self {
             Shape::Basic => "basic",
@@ -50,8 +50,8 @@ impl Shape {
         }
     }
 
-    /// How many of them have a place.
-    pub(super) fn most(self, nodes: usize) -> usize {
+    /// Returns how many pods of this shape fit on `nodes` nodes.
+    pub(super) fn max_pods(self, nodes: usize) -> usize {
         match self {
             Shape::PodAntiAffinity | Shape::Preemption => nodes,
             Shape::Mixed => nodes * MIXTURE.len(),
@@ -59,20 +59,20 @@ impl Shape {
         }
     }
 
-    /// That of the pod with this number.
-    fn of(self, pod: usize) -> Shape {
+    /// Returns the shape of the pod with this number.
+    fn for_pod(self, pod: usize) -> Shape {
         if self == Shape::Mixed { MIXTURE[pod % MIXTURE.len()] } else { self }
     }
 
-    /// The pod with this number, without its name.
+    /// Returns the pod with this number, without a name.
     pub(super) fn pod(self, number: usize) -> Value {
-        let shape = self.of(number);
+        let shape = self.for_pod(number);
         let app = json!({"app": shape.name()});
         json!({"metadata": {"labels": app}, "spec": shape.spec(&json!({"matchLabels": app}))})
     }
 
-    fn spec(self, own: &Value) -> Value {
-        let near = |key: &str| json!([{"topologyKey": key, "labelSelector": own}]);
+    fn spec(self, selector: &Value) -> Value {
+        let affinity_terms = |key: &str| json!([{"topologyKey": key, "labelSelector": selector}]);
         let required = |terms: Value| json!({"requiredDuringSchedulingIgnoredDuringExecution": terms});
         let mut spec = json!({"containers": [container("100m")]});
         match self {
@@ -82,12 +82,12 @@ impl Shape {
                 let terms = json!({"nodeSelectorTerms": [{"matchExpressions": [disk]}]});
                 spec["affinity"] = json!({"nodeAffinity": required(terms)});
             }
-            Shape::PodAffinity => spec["affinity"] = json!({"podAffinity": required(near(ZONE))}),
-            Shape::PodAntiAffinity => spec["affinity"] = json!({"podAntiAffinity": required(near(HOST))}),
+            Shape::PodAffinity => spec["affinity"] = json!({"podAffinity": required(affinity_terms(ZONE))}),
+            Shape::PodAntiAffinity => spec["affinity"] = json!({"podAntiAffinity": required(affinity_terms(HOST))}),
             Shape::TopologySpread => {
                 let when = "DoNotSchedule";
                 spec["topologySpreadConstraints"] =
-                    json!([{"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": when, "labelSelector": own}]);
+                    json!([{"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": when, "labelSelector": selector}]);
             }
             Shape::Preemption => {
                 spec["containers"] = json!([container("3")]);
@@ -97,20 +97,24 @@ impl Shape {
         spec
     }
 
-    /// Checks that all are where they may be. Gives by how many the fullest place is ahead of the emptiest; of a mixture, where that is
-    /// most.
-    pub(super) fn judge(self, placements: &[Placement], all_nodes: usize) -> Result<usize> {
+    /// Checks that all placements satisfy the constraints. Returns the skew between the fullest and the emptiest
+    /// topology domain; for a mixture, the largest skew of its shapes.
+    pub(super) fn check_placements(self, placements: &[Placement], all_nodes: usize) -> Result<usize> {
         let mut shapes: BTreeMap<Shape, Vec<usize>> = BTreeMap::new();
         for (pod, node) in placements {
-            shapes.entry(self.of(*pod)).or_default().push(*node);
+            shapes.entry(self.for_pod(*pod)).or_default().push(*node);
         }
         for (shape, nodes) in &shapes {
-            ensure!(shape.is_obeyed(nodes, all_nodes), "pods of the shape {} are where they may not be", shape.name());
+            ensure!(
+                shape.is_satisfied(nodes, all_nodes),
+                "pods of shape {} were placed in violation of their constraints",
+                shape.name()
+            );
         }
         Ok(shapes.iter().map(|(shape, nodes)| shape.skew(nodes, all_nodes)).max().unwrap_or_default())
     }
 
-    fn is_obeyed(self, nodes: &[usize], all_nodes: usize) -> bool {
+    fn is_satisfied(self, nodes: &[usize], all_nodes: usize) -> bool {
         match self {
             Shape::Basic | Shape::Mixed => true,
             Shape::NodeAffinity => nodes.iter().all(|node| nodes::has_ssd(*node)),
@@ -122,7 +126,7 @@ impl Shape {
         }
     }
 
-    /// Among zones, or among the nodes of the one zone that pods must share.
+    /// Returns the skew among zones or, for pod affinity, among the nodes of the shared zone.
     fn skew(self, nodes: &[usize], all_nodes: usize) -> usize {
         let counts = match (self, nodes.first()) {
             (Shape::PodAffinity, Some(first)) => {
@@ -130,20 +134,20 @@ impl Shape {
             }
             _ => counts(0..ZONES.min(all_nodes), nodes.iter().map(|node| nodes::zone(*node))),
         };
-        let most = counts.values().max().copied().unwrap_or_default();
-        most - counts.values().min().copied().unwrap_or_default()
+        let max = counts.values().max().copied().unwrap_or_default();
+        max - counts.values().min().copied().unwrap_or_default()
     }
 }
 
-/// The pods of each place, of those without any too.
-fn counts(places: impl IntoIterator<Item = usize>, pods: impl Iterator<Item = usize>) -> BTreeMap<usize, usize> {
-    let mut counts: BTreeMap<usize, usize> = places.into_iter().map(|place| (place, 0)).collect();
-    pods.for_each(|place| *counts.entry(place).or_default() += 1);
+/// Counts the pods in each topology domain, including empty domains.
+fn counts(domains: impl IntoIterator<Item = usize>, pods: impl Iterator<Item = usize>) -> BTreeMap<usize, usize> {
+    let mut counts: BTreeMap<usize, usize> = domains.into_iter().map(|domain| (domain, 0)).collect();
+    pods.for_each(|domain| *counts.entry(domain).or_default() += 1);
     counts
 }
 
-/// Who has the room that urgent pods need: one on each node.
-pub(super) fn in_the_way(node: usize) -> Value {
+/// Returns the low-priority pod that fills this node and must be preempted.
+pub(super) fn victim_pod(node: usize) -> Value {
     let spec = json!({
         "nodeName": nodes::name(node), "terminationGracePeriodSeconds": 0, "containers": [container("3")],
     });
@@ -159,36 +163,36 @@ fn container(cpu: &str) -> Value {
 mod tests {
     use super::*;
 
-    fn judge(shape: Shape, nodes: &[usize]) -> Option<usize> {
+    fn check_placements(shape: Shape, nodes: &[usize]) -> Option<usize> {
         let placements: Vec<Placement> = nodes.iter().copied().enumerate().collect();
-        shape.judge(&placements, 40).ok()
+        shape.check_placements(&placements, 40).ok()
     }
 
     #[test]
-    fn who_is_where_he_may_not_be_is_found() {
+    fn constraint_violations_are_detected() {
         for (shape, good, bad) in [
             (Shape::NodeAffinity, [0, 1, 21], [0, 1, 11]),
             (Shape::PodAffinity, [3, 13, 13], [3, 13, 14]),
             (Shape::PodAntiAffinity, [3, 4, 5], [3, 4, 3]),
             (Shape::TopologySpread, [3, 4, 5], [3, 4, 13]),
         ] {
-            assert!(judge(shape, &good).is_some() && judge(shape, &bad).is_none(), "{shape:?}");
+            assert!(check_placements(shape, &good).is_some() && check_placements(shape, &bad).is_none(), "{shape:?}");
         }
     }
 
     #[test]
-    fn the_skew_is_that_of_the_places_that_there_are() {
-        assert_eq!(judge(Shape::Basic, &[0, 10, 20, 1]), Some(3));
-        assert_eq!(judge(Shape::PodAffinity, &[0, 10, 20, 30]), Some(0));
-        assert_eq!(judge(Shape::PodAffinity, &[0, 10, 20, 20]), Some(2));
-        assert_eq!(judge(Shape::Basic, &[]), Some(0));
+    fn skew_includes_empty_domains() {
+        assert_eq!(check_placements(Shape::Basic, &[0, 10, 20, 1]), Some(3));
+        assert_eq!(check_placements(Shape::PodAffinity, &[0, 10, 20, 30]), Some(0));
+        assert_eq!(check_placements(Shape::PodAffinity, &[0, 10, 20, 20]), Some(2));
+        assert_eq!(check_placements(Shape::Basic, &[]), Some(0));
     }
 
     #[test]
-    fn a_mixture_is_judged_by_its_parts() {
-        let pods = |shape: Shape| (0..50).filter(|pod| Shape::Mixed.of(*pod) == shape).count();
+    fn mixed_pods_are_checked_against_their_own_shape() {
+        let pods = |shape: Shape| (0..50).filter(|pod| Shape::Mixed.for_pod(*pod) == shape).count();
         assert!(MIXTURE.iter().all(|shape| pods(*shape) == 10));
         assert_eq!(Shape::Mixed.pod(6)["metadata"]["labels"]["app"], "node-affinity");
-        assert!(judge(Shape::Mixed, &[0, 11]).is_none(), "the second pod needs a quick disk");
+        assert!(check_placements(Shape::Mixed, &[0, 11]).is_none(), "the second pod requires an SSD");
     }
 }

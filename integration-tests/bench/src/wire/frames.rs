@@ -1,43 +1,43 @@
-//! gRPC's frames: a flag, a length, a message.
+//! gRPC message framing: a compression flag, a length and the message.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 
-/// Flag and length.
-const HEAD: usize = 5;
+/// Size of the flag and the length.
+const HEADER_LEN: usize = 5;
 
-/// Why what was received is no message.
+/// An error decoding a received frame.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    /// Nobody offered to read such.
-    #[error("a compressed message, which was not offered")]
+    /// The frame is compressed, but no compression was offered.
+    #[error("received a compressed message, but compression was not offered")]
     Compressed,
-    /// It is not the expected one.
-    #[error("the message cannot be read")]
+    /// The payload is not a message of the expected type.
+    #[error("cannot decode the message")]
     Decode(#[from] prost::DecodeError),
 }
 
-/// A message in its frame.
+/// Encodes a message as a frame.
 pub(crate) fn frame(message: &impl Message) -> Bytes {
     let length = message.encoded_len();
-    let mut bytes = BytesMut::with_capacity(HEAD + length);
+    let mut bytes = BytesMut::with_capacity(HEADER_LEN + length);
     bytes.put_u8(0);
     bytes.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    message.encode(&mut bytes).expect("there is room for it");
+    message.encode(&mut bytes).expect("the buffer has enough capacity");
     bytes.freeze()
 }
 
-/// Takes the next whole message from what has been received, if there is one.
+/// Removes and decodes the next complete message from the buffer, if there is one.
 pub(crate) fn take<M: Message + Default>(received: &mut BytesMut) -> Result<Option<M>, FrameError> {
-    let Some(mut head) = received.get(..HEAD) else { return Ok(None) };
-    let (compressed, length) = (head.get_u8() != 0, head.get_u32() as usize);
+    let Some(mut header) = received.get(..HEADER_LEN) else { return Ok(None) };
+    let (compressed, length) = (header.get_u8() != 0, header.get_u32() as usize);
     if compressed {
         return Err(FrameError::Compressed);
     }
-    if received.len() < HEAD + length {
+    if received.len() < HEADER_LEN + length {
         return Ok(None);
     }
-    received.advance(HEAD);
+    received.advance(HEADER_LEN);
     Ok(Some(M::decode(received.split_to(length).freeze())?))
 }
 

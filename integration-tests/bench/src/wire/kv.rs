@@ -1,21 +1,20 @@
-//! Keys and values: range and put; and the status of a member.
+//! Messages for range, put, member status and hash.
 
 use bytes::Bytes;
 use prost::Message;
 
-/// Stands in every answer.
+/// The header of every response.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct ResponseHeader {
-    /// The cluster.
     #[prost(uint64, tag = "1")]
     pub cluster_id: u64,
-    /// Who answered.
+    /// The member that responded.
     #[prost(uint64, tag = "2")]
     pub member_id: u64,
     /// The store's revision.
     #[prost(int64, tag = "3")]
     pub revision: i64,
-    /// The term of the consensus.
+    /// The Raft term.
     #[prost(uint64, tag = "4")]
     pub raft_term: u64,
 }
@@ -23,48 +22,46 @@ pub struct ResponseHeader {
 /// A key with its value.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct KeyValue {
-    /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The revision that created it.
+    /// The revision at which the key was created.
     #[prost(int64, tag = "2")]
     pub create_revision: i64,
-    /// The revision that wrote it last.
+    /// The revision of the last write.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
-    /// Writes since it was created.
+    /// Number of writes since the key was created.
     #[prost(int64, tag = "4")]
     pub version: i64,
-    /// The value.
     #[prost(bytes = "bytes", tag = "5")]
     pub value: Bytes,
-    /// Its lease; 0: none.
+    /// The lease ID, or 0 for none.
     #[prost(int64, tag = "6")]
     pub lease: i64,
 }
 
-/// Asks for keys.
+/// Reads a key or a range of keys.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RangeRequest {
     /// The first key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// Before which key to stop; empty: the one key.
+    /// The exclusive end of the range. If empty, only `key` is read.
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: Bytes,
-    /// The most keys to return; 0: all.
+    /// Maximum number of keys to return, or 0 for no limit.
     #[prost(int64, tag = "3")]
     pub limit: i64,
-    /// As of which revision; 0: the newest.
+    /// The revision to read at, or 0 for the latest.
     #[prost(int64, tag = "4")]
     pub revision: i64,
-    /// The member may answer from what it has.
+    /// Allows the member to respond from its local, possibly stale, state.
     #[prost(bool, tag = "7")]
     pub serializable: bool,
-    /// Without values.
+    /// Omits the values.
     #[prost(bool, tag = "8")]
     pub keys_only: bool,
-    /// Without keys.
+    /// Returns only the count.
     #[prost(bool, tag = "9")]
     pub count_only: bool,
 }
@@ -72,16 +69,15 @@ pub struct RangeRequest {
 /// The keys found.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RangeResponse {
-    /// See [`ResponseHeader`].
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// In the keys' order.
+    /// Sorted by key.
     #[prost(message, repeated, tag = "2")]
     pub kvs: Vec<KeyValue>,
-    /// The limit left some out.
+    /// Whether the limit left out some keys.
     #[prost(bool, tag = "3")]
     pub more: bool,
-    /// How many keys the range has.
+    /// Number of keys in the range.
     #[prost(int64, tag = "4")]
     pub count: i64,
 }
@@ -89,69 +85,63 @@ pub struct RangeResponse {
 /// Writes a key.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PutRequest {
-    /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The value.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
-    /// The lease to go with; 0: none.
+    /// The lease to attach the key to, or 0 for none.
     #[prost(int64, tag = "3")]
     pub lease: i64,
 }
 
-/// The key is written.
+/// Acknowledges a write.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct PutResponse {
-    /// See [`ResponseHeader`].
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }
 
-/// Asks a member about itself.
+/// Requests the status of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct StatusRequest {}
 
-/// A member about itself.
+/// The status of a member.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct StatusResponse {
-    /// See [`ResponseHeader`].
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// Of the program.
+    /// The version of the member's binary.
     #[prost(string, tag = "2")]
     pub version: String,
-    /// Bytes of the database.
+    /// The database size in bytes.
     #[prost(int64, tag = "3")]
     pub db_size: i64,
-    /// The leader's id; 0: unknown.
+    /// The leader's ID, or 0 if unknown.
     #[prost(uint64, tag = "4")]
     pub leader: u64,
-    /// The last entry of the log.
+    /// The index of the last log entry.
     #[prost(uint64, tag = "5")]
     pub raft_index: u64,
-    /// The term of the consensus.
+    /// The Raft term.
     #[prost(uint64, tag = "6")]
     pub raft_term: u64,
-    /// The last entry applied.
+    /// The index of the last applied entry.
     #[prost(uint64, tag = "7")]
     pub raft_applied_index: u64,
-    /// It does not vote.
+    /// Whether the member is a non-voting learner.
     #[prost(bool, tag = "10")]
     pub is_learner: bool,
 }
 
-/// Asks for a number that is the same on members with the same state.
+/// Requests a hash of the state, which is equal on members with the same state.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct HashRequest {}
 
-/// That number.
+/// The hash of a member's state.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct HashResponse {
-    /// See [`ResponseHeader`].
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// The number.
     #[prost(uint32, tag = "2")]
     pub hash: u32,
 }

@@ -1,6 +1,6 @@
-//! The part of etcd's v3 protocol that is spoken here, written from its field numbers.
+//! The subset of the etcd v3 protocol that the benchmarks use, written by hand from its field numbers.
 //!
-//! One set of messages serves the member and the load, so both stores are driven by the same bytes.
+//! The store member and the load generator share these messages, so both stores receive the same bytes.
 
 pub(crate) mod frames;
 mod kv;
@@ -15,8 +15,8 @@ pub use watch::{Event, EventKind, WatchCommand, WatchCreate, WatchRequest, Watch
 
 /// The end of the range of all keys that start with `prefix`; a lone zero byte means "to the last key".
 pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
-    let kept = prefix.iter().rposition(|byte| *byte < u8::MAX);
-    match kept {
+    let last_incrementable = prefix.iter().rposition(|byte| *byte < u8::MAX);
+    match last_incrementable {
         Some(last) => {
             let mut end = prefix[..=last].to_vec();
             end[last] += 1;
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_ends_where_its_last_byte_would_be_greater() {
+    fn prefix_end_increments_the_last_byte_below_255() {
         assert_eq!(prefix_end(b"/a/"), b"/a0");
         assert_eq!(prefix_end(&[7, 255]), [8]);
         assert_eq!(prefix_end(&[255]), [0]);

@@ -1,76 +1,70 @@
-//! Watches: one stream may carry several, told apart by their ids.
+//! Watch messages. One stream can carry several watches, distinguished by ID.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
 use super::{KeyValue, ResponseHeader};
 
-/// What a watcher says.
+/// A message from the client on a watch stream.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct WatchRequest {
-    /// See [`WatchCommand`].
     #[prost(oneof = "WatchCommand", tags = "1")]
     pub command: Option<WatchCommand>,
 }
 
-/// What a watcher wants.
+/// The operation in a [`WatchRequest`].
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum WatchCommand {
-    /// A watch.
+    /// Creates a watch.
     #[prost(message, tag = "1")]
     Create(WatchCreate),
 }
 
-/// Begins a watch.
+/// The parameters of a new watch.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct WatchCreate {
     /// The first key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// Before which key to stop; empty: the one key.
+    /// The exclusive end of the range. If empty, only `key` is watched.
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: Bytes,
-    /// The first revision wanted; 0: what happens from the watch's creation on.
+    /// The first revision to deliver, or 0 for changes after the watch is created.
     #[prost(int64, tag = "3")]
     pub start_revision: i64,
-    /// Whether events carry what was there before.
+    /// Whether events include the previous key-value pair.
     #[prost(bool, tag = "6")]
     pub prev_kv: bool,
 }
 
-/// What a watcher hears.
+/// A message from the server on a watch stream.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct WatchResponse {
-    /// See [`ResponseHeader`].
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// Of which watch.
     #[prost(int64, tag = "2")]
     pub watch_id: i64,
-    /// The watch has begun.
+    /// Confirms that the watch was created.
     #[prost(bool, tag = "3")]
     pub created: bool,
-    /// The watch has ended.
+    /// Whether the watch has ended.
     #[prost(bool, tag = "4")]
     pub canceled: bool,
-    /// Why it ended, when not 0: history before this revision is gone.
+    /// If not 0, the watch ended because the history before this revision was compacted.
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
-    /// Why it ended, in words.
+    /// The reason for the cancellation, as text.
     #[prost(string, tag = "6")]
     pub cancel_reason: String,
-    /// What happened.
     #[prost(message, repeated, tag = "11")]
     pub events: Vec<Event>,
 }
 
-/// What happens to a key.
+/// The type of change to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum EventKind {
-    /// It is written.
     Put = 0,
-    /// It is deleted.
     Delete = 1,
 }
 
@@ -80,10 +74,10 @@ pub struct Event {
     /// See [`EventKind`].
     #[prost(enumeration = "EventKind", tag = "1")]
     pub kind: i32,
-    /// The key as it is now; of a deleted one, its name and the revision.
+    /// The current key-value pair. For a deletion, only the key and the revision.
     #[prost(message, optional, tag = "2")]
     pub kv: Option<KeyValue>,
-    /// The key as it was, if asked for.
+    /// The previous key-value pair, if requested.
     #[prost(message, optional, tag = "3")]
     pub prev_kv: Option<KeyValue>,
 }

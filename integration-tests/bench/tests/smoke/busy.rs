@@ -1,16 +1,16 @@
-//! A moment beside busy processes, with a cluster and etcd as they are started for it.
+//! A short run of the CPU load benchmark, with the cluster and etcd that it starts.
 
 use xebec_bench::busy::{Plan, compare};
 use xebec_integration_tests::artifacts::{self, Profile};
 use xebec_integration_tests::skip;
 
 #[tokio::test]
-async fn a_row_beside_busy_processes_is_played() {
+async fn cpu_load_benchmark_meets_its_targets() {
     if !nix::unistd::geteuid().is_root() {
         return skip::because("root");
     }
     let artifacts = artifacts::build(Profile::Dev).unwrap();
     let plan = Plan { processes: vec![1], seconds: 15, pods: 2 };
     let missed = compare(&plan, artifacts, None).await.unwrap();
-    assert_eq!(missed, 0, "two pods are replaced, and both nodes are heard");
+    assert_eq!(missed, 0, "two pods are replaced, and heartbeats arrive from both nodes");
 }

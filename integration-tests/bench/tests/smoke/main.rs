@@ -1,4 +1,5 @@
-//! The benchmarks' own parts against servers of ours: a moment of each load, everything checked, nothing timed.
+//! Smoke tests of the benchmarks against Xebec: each workload runs briefly, and its results are checked but not its
+//! speed.
 
 mod api;
 mod busy;
@@ -10,13 +11,13 @@ mod store;
 
 use std::time::Duration;
 
-use xebec_bench::load::{Figures, Span};
+use xebec_bench::load::{RunDuration, RunStats};
 
-/// Runs a load for a moment, and again for longer if a busy machine finished no request in it.
-async fn measure(load: impl AsyncFn(Span) -> Figures) -> Figures {
+/// Runs a workload briefly, and again for longer if no request completed because the machine is busy.
+async fn measure(load: impl AsyncFn(RunDuration) -> RunStats) -> RunStats {
     let mut measured = Duration::from_millis(300);
     loop {
-        let figures = load(Span { warm_up: Duration::ZERO, measured }).await;
+        let figures = load(RunDuration { warm_up: Duration::ZERO, measured }).await;
         if figures.count > 0 || measured.as_secs() >= 10 {
             return figures;
         }

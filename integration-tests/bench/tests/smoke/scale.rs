@@ -1,4 +1,4 @@
-//! Three masters with a few simulated nodes, of which one is lost.
+//! Three masters with a few simulated nodes, one of which fails.
 
 use std::path::Path;
 

@@ -1,6 +1,7 @@
 //go:build tools
 
-// Package conformance names what Kubernetes' conformance tests are built from, so that `go mod tidy` keeps what it needs.
+// Package conformance imports the packages that the Kubernetes conformance tests are built from, so that `go mod tidy`
+// keeps their dependencies.
 package conformance
 
 import (
@@ -8,7 +9,7 @@ import (
 	_ "k8s.io/kubernetes/test/images/agnhost"
 	_ "k8s.io/sample-apiserver"
 
-	// What the program of the tests is made of: tests of another module's packages are not looked at otherwise.
+	// The imports of the test binary. `go mod tidy` otherwise ignores the tests of packages in other modules.
 	_ "k8s.io/kubernetes/test/conformance/testdata"
 	_ "k8s.io/kubernetes/test/e2e"
 	_ "k8s.io/kubernetes/test/e2e/apimachinery"

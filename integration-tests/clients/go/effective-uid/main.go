@@ -1,4 +1,4 @@
-// Says as whom it runs. Its file belongs to root and makes whoever runs it root, where that is allowed.
+// Prints its effective UID. The binary is setuid root, so it runs as root where privilege escalation is allowed.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// kubectl of the release whose API is served: writes protobuf, streams over WebSockets, reads OpenAPI v3.
+// kubectl of the Kubernetes release whose API Xebec serves. It writes protobuf, streams over WebSockets and reads
+// OpenAPI v3.
 package main
 
 import (

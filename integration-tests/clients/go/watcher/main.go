@@ -1,5 +1,5 @@
-// Keeps a copy of everything in the cluster, as Argo CD does: it lists and watches each resource that discovery offers, and those that come
-// later. It prints each object that it sees come or go, and ends when it is refused anything.
+// Caches everything in the cluster, as Argo CD does: it lists and watches every resource in discovery, including those
+// added later. It prints each object that is added or deleted, and exits if any request is rejected.
 package main
 
 import (
@@ -24,8 +24,9 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// The resources that can be listed and watched. Those of aggregated servers that are not ready come next time.
-func resources(client discovery.DiscoveryInterface) map[schema.GroupVersionResource]struct{} {
+// Returns the resources that can be listed and watched. Those of aggregated API servers that are not ready are picked
+// up by a later call.
+func watchableResources(client discovery.DiscoveryInterface) map[schema.GroupVersionResource]struct{} {
 	lists, err := client.ServerPreferredResources()
 	if err != nil && !discovery.IsGroupDiscoveryFailedError(err) {
 		log.Fatal(err)
@@ -35,14 +36,14 @@ func resources(client discovery.DiscoveryInterface) map[schema.GroupVersionResou
 }
 
 func watch(informer cache.SharedIndexInformer, resource string) {
-	tell := func(what string) func(any) {
+	logEvent := func(event string) func(any) {
 		return func(object any) {
-			fmt.Println(what, resource, must(cache.DeletionHandlingMetaNamespaceKeyFunc(object)))
+			fmt.Println(event, resource, must(cache.DeletionHandlingMetaNamespaceKeyFunc(object)))
 		}
 	}
-	must(informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: tell("came"), DeleteFunc: tell("went")}))
+	must(informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: logEvent("added"), DeleteFunc: logEvent("deleted")}))
 	must("", informer.SetWatchErrorHandler(func(_ *cache.Reflector, err error) {
-		// A kind may have gone.
+		// The resource type may have been removed.
 		if !apierrors.IsNotFound(err) {
 			log.Fatalf("%s: %v", resource, err)
 		}
@@ -54,19 +55,19 @@ func main() {
 	config.QPS = -1
 	client := discovery.NewDiscoveryClientForConfigOrDie(config)
 	factory := dynamicinformer.NewDynamicSharedInformerFactory(dynamic.NewForConfigOrDie(config), 0)
-	known, never := map[schema.GroupVersionResource]bool{}, context.Background().Done()
+	known, neverStop := map[schema.GroupVersionResource]bool{}, context.Background().Done()
 	for ; ; time.Sleep(time.Second) {
 		before := len(known)
-		for resource := range resources(client) {
+		for resource := range watchableResources(client) {
 			if !known[resource] {
 				known[resource] = true
 				watch(factory.ForResource(resource).Informer(), resource.GroupResource().String())
 			}
 		}
 		if len(known) > before {
-			factory.Start(never)
-			factory.WaitForCacheSync(never)
-			fmt.Println("has all of", len(known), "resources")
+			factory.Start(neverStop)
+			factory.WaitForCacheSync(neverStop)
+			fmt.Println("synced", len(known), "resources")
 		}
 	}
 }

@@ -1,40 +1,46 @@
-//! What programs on kube-rs do to a cluster, as one story: an operator brings its own kind and keeps ConfigMaps for it, then somebody goes
-//! into a pod. Ends with the first thing that is not as it should be.
+//! Exercises a cluster as kube-rs applications do: an operator installs a custom resource and manages ConfigMaps for
+//! it, then a client streams to a pod. Exits at the first failure.
 //!
-//! It takes the cluster from `KUBECONFIG` and works in that context's namespace.
+//! Reads the cluster from `KUBECONFIG` and works in the namespace of the current context.
 
+// Modules in layers, lowest first: each uses only earlier groups.
+
+// The sample custom resource.
 mod ferry;
 mod objects;
-mod operator;
 mod pods;
+
+mod operator;
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use kube::Client;
 
-/// For one thing to come about.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for each wait.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<()> {
-    let client = Client::try_default().await.context("the kubeconfig")?;
-    ferry::define(&client).await.context("the kind")?;
-    ferry::discover(&client).await.context("discovery")?;
-    objects::read_in_parts(&client).await.context("lists and metadata")?;
-    objects::hold_a_lease(&client).await.context("the lease")?;
-    operator::play(&client).await.context("the operator")?;
-    pods::play(&client).await.context("the pod")?;
-    ferry::remove(&client).await.context("the kind's end")
+    let client = Client::try_default().await.context("load the kubeconfig")?;
+    ferry::install_crd(&client).await.context("create the CRD")?;
+    ferry::check_discovery(&client).await.context("discovery")?;
+    objects::check_config_maps(&client).await.context("lists and metadata")?;
+    objects::check_lease(&client).await.context("lease")?;
+    operator::run(&client).await.context("operator")?;
+    pods::run(&client).await.context("pod streams")?;
+    ferry::delete_crd(&client).await.context("remove the CRD")
 }
 
-/// Waits for what must come within [`PATIENCE`].
-async fn soon<T>(what: &str, future: impl Future<Output = T>) -> Result<T> {
-    tokio::time::timeout(PATIENCE, future).await.with_context(|| format!("{what}: not within {PATIENCE:?}"))
+/// Awaits `future` for at most [`WAIT_TIMEOUT`].
+async fn with_timeout<T>(description: &str, future: impl Future<Output = T>) -> Result<T> {
+    tokio::time::timeout(WAIT_TIMEOUT, future)
+        .await
+        .with_context(|| format!("{description}: timed out after {WAIT_TIMEOUT:?}"))
 }
 
-/// Tries until it is so.
-async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
+/// Polls `attempt` until it returns a value or the timeout expires.
+async fn wait_until<T>(description: &str, mut attempt: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
     let tries = async {
         loop {
             if let Some(found) = attempt().await? {
@@ -43,5 +49,5 @@ async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<Option<T>
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    soon(what, tries).await?
+    with_timeout(description, tries).await?
 }

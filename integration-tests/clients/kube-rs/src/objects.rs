@@ -1,4 +1,4 @@
-//! Lists in pages, metadata alone, entries, and a lease that only one holds.
+//! Checks paginated lists, metadata-only reads, the entry API, patches and Leases.
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -18,22 +18,22 @@ fn config(name: &str) -> ConfigMap {
     }
 }
 
-pub(crate) async fn read_in_parts(client: &Client) -> Result<()> {
+pub(crate) async fn check_config_maps(client: &Client) -> Result<()> {
     let api: Api<ConfigMap> = Api::default_namespaced(client.clone());
     for number in 0..5 {
         api.create(&PostParams::default(), &config(&format!("list-{number}"))).await.context("create")?;
     }
     pages(&api).await?;
     let selected = ListParams::default().labels("part=list");
-    let metadata = api.list_metadata(&selected).await.context("a list of metadata")?;
+    let metadata = api.list_metadata(&selected).await.context("list metadata")?;
     ensure!(metadata.items.len() == 5 && metadata.items[0].uid().is_some(), "{metadata:?}");
     let metadata = api.get_metadata("list-0").await.context("metadata")?;
     ensure!(metadata.labels()["part"] == "list", "{metadata:?}");
     entry(&api).await?;
     patches(&api).await?;
-    api.delete_collection(&DeleteParams::default(), &selected).await.context("delete them all")?;
-    ensure!(api.list(&selected).await?.items.is_empty(), "they are gone");
-    ensure!(api.get_opt("list-0").await?.is_none(), "it is gone");
+    api.delete_collection(&DeleteParams::default(), &selected).await.context("delete the collection")?;
+    ensure!(api.list(&selected).await?.items.is_empty(), "ConfigMaps remain after deleting the collection");
+    ensure!(api.get_opt("list-0").await?.is_none(), "list-0 still exists");
     Ok(())
 }
 
@@ -41,7 +41,7 @@ async fn pages(api: &Api<ConfigMap>) -> Result<()> {
     let mut parameters = ListParams::default().labels("part=list").limit(2);
     let mut names = Vec::new();
     loop {
-        let page = api.list(&parameters).await.context("a page")?;
+        let page = api.list(&parameters).await.context("list a page")?;
         names.extend(page.items.iter().map(ResourceExt::name_any));
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) => parameters = parameters.continue_token(&token),
@@ -56,11 +56,11 @@ async fn entry(api: &Api<ConfigMap>) -> Result<()> {
     let change = |config: &mut ConfigMap| drop(config.data.get_or_insert_default().insert("n".into(), "entry".into()));
     let mut entry = api.entry("list-1").await?.and_modify(change).or_insert(|| config("list-1"));
     entry.commit(&PostParams::default()).await.context("commit")?;
-    // A second writer that read before the first wrote is told so.
+    // A write with a stale resourceVersion gets a conflict.
     let mut stale = api.get("list-2").await?;
     api.replace("list-2", &PostParams::default(), &stale).await.context("replace")?;
     stale.data.get_or_insert_default().insert("n".into(), "first".into());
-    api.replace("list-2", &PostParams::default(), &stale).await.context("replace what is the same still")?;
+    api.replace("list-2", &PostParams::default(), &stale).await.context("replace after a no-op update")?;
     let conflict = api.replace("list-2", &PostParams::default(), &stale).await;
     ensure!(matches!(&conflict, Err(kube::Error::Api(status)) if status.is_conflict()), "{conflict:?}");
     Ok(())
@@ -78,12 +78,12 @@ async fn patches(api: &Api<ConfigMap>) -> Result<()> {
     let conflict = api.patch("list-4", &PatchParams::apply("b"), &Patch::Apply(applied("b"))).await;
     ensure!(matches!(&conflict, Err(kube::Error::Api(status)) if status.is_conflict()), "{conflict:?}");
     let dry = api.patch("list-4", &apply.dry_run(), &Patch::Apply(applied("dry"))).await.context("dry run")?;
-    ensure!(dry.data.unwrap_or_default()["n"] == "dry", "a dry run shows what would be");
-    ensure!(api.get("list-4").await?.data.unwrap_or_default()["n"] == "a", "a dry run changes nothing");
+    ensure!(dry.data.unwrap_or_default()["n"] == "dry", "a dry run must return the would-be result");
+    ensure!(api.get("list-4").await?.data.unwrap_or_default()["n"] == "a", "a dry run must not change the object");
     Ok(())
 }
 
-pub(crate) async fn hold_a_lease(client: &Client) -> Result<()> {
+pub(crate) async fn check_lease(client: &Client) -> Result<()> {
     let api: Api<Lease> = Api::default_namespaced(client.clone());
     let spec = LeaseSpec {
         holder_identity: Some("one".to_owned()),
@@ -93,14 +93,14 @@ pub(crate) async fn hold_a_lease(client: &Client) -> Result<()> {
     };
     let lease =
         Lease { metadata: ObjectMeta { name: Some("operator".to_owned()), ..ObjectMeta::default() }, spec: Some(spec) };
-    let mut held = api.create(&PostParams::default(), &lease).await.context("take it")?;
-    let taken = api.create(&PostParams::default(), &lease).await;
-    ensure!(matches!(&taken, Err(kube::Error::Api(status)) if status.is_already_exists()), "{taken:?}");
-    // Times of leases are kept to the microsecond.
+    let mut held = api.create(&PostParams::default(), &lease).await.context("acquire the lease")?;
+    let duplicate = api.create(&PostParams::default(), &lease).await;
+    ensure!(matches!(&duplicate, Err(kube::Error::Api(status)) if status.is_already_exists()), "{duplicate:?}");
+    // Lease times are stored with microsecond precision.
     let now = MicroTime(Timestamp::from_microsecond(Timestamp::now().as_microsecond())?);
     held.spec.get_or_insert_default().renew_time = Some(now.clone());
-    let renewed = api.replace("operator", &PostParams::default(), &held).await.context("renew it")?;
-    ensure!(renewed.spec.and_then(|spec| spec.renew_time) == Some(now), "its time");
-    api.delete("operator", &DeleteParams::default()).await.context("give it up")?;
+    let renewed = api.replace("operator", &PostParams::default(), &held).await.context("renew the lease")?;
+    ensure!(renewed.spec.and_then(|spec| spec.renew_time) == Some(now), "renewTime was not preserved");
+    api.delete("operator", &DeleteParams::default()).await.context("release the lease")?;
     Ok(())
 }

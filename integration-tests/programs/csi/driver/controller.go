@@ -49,7 +49,7 @@ type controller struct {
 func (controller) ControllerGetCapabilities(
 	context.Context, *csi.ControllerGetCapabilitiesRequest,
 ) (*csi.ControllerGetCapabilitiesResponse, error) {
-	answer := &csi.ControllerGetCapabilitiesResponse{}
+	response := &csi.ControllerGetCapabilitiesResponse{}
 	for _, kind := range []csi.ControllerServiceCapability_RPC_Type{
 		csi.ControllerServiceCapability_RPC_CREATE_DELETE_VOLUME,
 		csi.ControllerServiceCapability_RPC_PUBLISH_UNPUBLISH_VOLUME,
@@ -57,39 +57,39 @@ func (controller) ControllerGetCapabilities(
 		csi.ControllerServiceCapability_RPC_EXPAND_VOLUME,
 	} {
 		rpc := &csi.ControllerServiceCapability_RPC{Type: kind}
-		one := &csi.ControllerServiceCapability{Type: &csi.ControllerServiceCapability_Rpc{Rpc: rpc}}
-		answer.Capabilities = append(answer.Capabilities, one)
+		capability := &csi.ControllerServiceCapability{Type: &csi.ControllerServiceCapability_Rpc{Rpc: rpc}}
+		response.Capabilities = append(response.Capabilities, capability)
 	}
-	return answer, nil
+	return response, nil
 }
 
-func (c controller) CreateVolume(_ context.Context, asked *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
-	files, source := c.files(volumes, asked.GetName()), asked.GetVolumeContentSource()
+func (c controller) CreateVolume(_ context.Context, request *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
+	dir, source := c.dir(volumes, request.GetName()), request.GetVolumeContentSource()
 	if snapshot := source.GetSnapshot(); snapshot != nil {
-		if err := copied(c.files(snapshots, snapshot.GetSnapshotId()), files); err != nil {
+		if err := copyDir(c.dir(snapshots, snapshot.GetSnapshotId()), dir); err != nil {
 			return nil, err
 		}
 	}
-	if err := os.MkdirAll(files, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	return &csi.CreateVolumeResponse{Volume: &csi.Volume{
-		VolumeId:           asked.GetName(),
-		CapacityBytes:      asked.GetCapacityRange().GetRequiredBytes(),
+		VolumeId:           request.GetName(),
+		CapacityBytes:      request.GetCapacityRange().GetRequiredBytes(),
 		ContentSource:      source,
 		AccessibleTopology: []*csi.Topology{c.topology()},
 	}}, nil
 }
 
-func (c controller) DeleteVolume(_ context.Context, asked *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error) {
-	return &csi.DeleteVolumeResponse{}, os.RemoveAll(c.files(volumes, asked.GetVolumeId()))
+func (c controller) DeleteVolume(_ context.Context, request *csi.DeleteVolumeRequest) (*csi.DeleteVolumeResponse, error) {
+	return &csi.DeleteVolumeResponse{}, os.RemoveAll(c.dir(volumes, request.GetVolumeId()))
 }
 
-// Nothing needs to be attached, but the node brings along what is said here when it asks for the volume.
+// Nothing needs attaching, but the node must pass this publish context to NodePublishVolume.
 func (c controller) ControllerPublishVolume(
 	context.Context, *csi.ControllerPublishVolumeRequest,
 ) (*csi.ControllerPublishVolumeResponse, error) {
-	return &csi.ControllerPublishVolumeResponse{PublishContext: map[string]string{attached: c.node}}, nil
+	return &csi.ControllerPublishVolumeResponse{PublishContext: map[string]string{attachedToKey: c.node}}, nil
 }
 
 func (controller) ControllerUnpublishVolume(
@@ -99,39 +99,39 @@ func (controller) ControllerUnpublishVolume(
 }
 
 func (controller) ControllerExpandVolume(
-	_ context.Context, asked *csi.ControllerExpandVolumeRequest,
+	_ context.Context, request *csi.ControllerExpandVolumeRequest,
 ) (*csi.ControllerExpandVolumeResponse, error) {
-	size := asked.GetCapacityRange().GetRequiredBytes()
+	size := request.GetCapacityRange().GetRequiredBytes()
 	return &csi.ControllerExpandVolumeResponse{CapacityBytes: size, NodeExpansionRequired: true}, nil
 }
 
 func (c controller) CreateSnapshot(
-	_ context.Context, asked *csi.CreateSnapshotRequest,
+	_ context.Context, request *csi.CreateSnapshotRequest,
 ) (*csi.CreateSnapshotResponse, error) {
-	files := c.files(snapshots, asked.GetName())
-	if err := copied(c.files(volumes, asked.GetSourceVolumeId()), files); err != nil {
+	dir := c.dir(snapshots, request.GetName())
+	if err := copyDir(c.dir(volumes, request.GetSourceVolumeId()), dir); err != nil {
 		return nil, err
 	}
-	made, err := os.Stat(files)
+	info, err := os.Stat(dir)
 	if err != nil {
 		return nil, err
 	}
 	return &csi.CreateSnapshotResponse{Snapshot: &csi.Snapshot{
-		SnapshotId:     asked.GetName(),
-		SourceVolumeId: asked.GetSourceVolumeId(),
-		CreationTime:   timestamppb.New(made.ModTime()),
+		SnapshotId:     request.GetName(),
+		SourceVolumeId: request.GetSourceVolumeId(),
+		CreationTime:   timestamppb.New(info.ModTime()),
 		ReadyToUse:     true,
 	}}, nil
 }
 
 func (c controller) DeleteSnapshot(
-	_ context.Context, asked *csi.DeleteSnapshotRequest,
+	_ context.Context, request *csi.DeleteSnapshotRequest,
 ) (*csi.DeleteSnapshotResponse, error) {
-	return &csi.DeleteSnapshotResponse{}, os.RemoveAll(c.files(snapshots, asked.GetSnapshotId()))
+	return &csi.DeleteSnapshotResponse{}, os.RemoveAll(c.dir(snapshots, request.GetSnapshotId()))
 }
 
-// Complete or not at all, however often it is asked for.
-func copied(from, to string) error {
+// Copies a directory atomically. Repeating the call is harmless.
+func copyDir(from, to string) error {
 	partial := to + ".partial"
 	if _, err := os.Stat(to); !errors.Is(err, os.ErrNotExist) {
 		return err

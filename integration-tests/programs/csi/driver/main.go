@@ -1,8 +1,8 @@
-// A storage driver whose volumes are directories of its node. It does what the published provisioner, attacher, resizer and snapshotter ask,
-// and what the node asks, to which it introduces itself.
+// A CSI driver whose volumes are directories on its node. It serves the upstream provisioner, attacher, resizer and
+// snapshotter sidecars, and registers itself with the node.
 //
-// It runs in a privileged pod that has the node's kubelet directory at the same path, with the mountPropagation Bidirectional. That path and
-// the node's name are its arguments.
+// It runs in a privileged pod that mounts the node's kubelet directory at the same path, with mountPropagation
+// Bidirectional. Its arguments are that path and the node name.
 package main
 
 import (
@@ -19,8 +19,8 @@ import (
 
 const (
 	name = "directories.example.com"
-	// The label by which volumes say on which node they are.
-	place = "topology.directories.example.com/node"
+	// The topology key that ties a volume to its node.
+	topologyKey = "topology.directories.example.com/node"
 )
 
 type driver struct {
@@ -34,25 +34,26 @@ func main() {
 	log.Fatal(driver{kubelet: os.Args[1], node: os.Args[2]}.serve())
 }
 
-// Returns only when it fails. The node hears of the driver last, since it asks at once.
+// Returns only on failure. The registration socket is created last, because the node calls the driver as soon as it
+// sees it.
 func (d driver) serve() error {
 	server := grpc.NewServer()
 	csi.RegisterIdentityServer(server, identity{})
 	csi.RegisterControllerServer(server, controller{driver: d})
 	csi.RegisterNodeServer(server, node{driver: d})
 	registration.RegisterRegistrationServer(server, registrar{driver: d})
-	ended := make(chan error)
+	serveErrors := make(chan error)
 	for _, path := range []string{d.socket(), filepath.Join(d.kubelet, "plugins_registry", name+"-reg.sock")} {
 		listener, err := listen(path)
 		if err != nil {
 			return err
 		}
-		go func() { ended <- server.Serve(listener) }()
+		go func() { serveErrors <- server.Serve(listener) }()
 	}
-	return <-ended
+	return <-serveErrors
 }
 
-// A driver that was killed has left its socket behind.
+// Removes any stale socket left by a killed driver, then listens.
 func listen(path string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -60,19 +61,19 @@ func listen(path string) (net.Listener, error) {
 	return net.Listen("unix", path)
 }
 
-func (d driver) folder() string {
+func (d driver) pluginDir() string {
 	return filepath.Join(d.kubelet, "plugins", name)
 }
 
 func (d driver) socket() string {
-	return filepath.Join(d.folder(), "csi.sock")
+	return filepath.Join(d.pluginDir(), "csi.sock")
 }
 
-// Where the files of a volume or snapshot are. Its id is the name that whoever wanted it has chosen.
-func (d driver) files(kind, id string) string {
-	return filepath.Join(d.folder(), kind, filepath.Base(id))
+// Returns the directory of a volume or snapshot. The ID is the name from the create request.
+func (d driver) dir(kind, id string) string {
+	return filepath.Join(d.pluginDir(), kind, filepath.Base(id))
 }
 
 func (d driver) topology() *csi.Topology {
-	return &csi.Topology{Segments: map[string]string{place: d.node}}
+	return &csi.Topology{Segments: map[string]string{topologyKey: d.node}}
 }

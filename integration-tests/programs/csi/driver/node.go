@@ -12,8 +12,8 @@ import (
 	registration "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
-// What attaching has given, and the node has to show.
-const attached = "attached-to"
+// The publish context key that ControllerPublishVolume returns and the node must pass back.
+const attachedToKey = "attached-to"
 
 type registrar struct {
 	registration.UnimplementedRegistrationServer
@@ -45,29 +45,29 @@ func (node) NodeGetCapabilities(
 	context.Context, *csi.NodeGetCapabilitiesRequest,
 ) (*csi.NodeGetCapabilitiesResponse, error) {
 	rpc := &csi.NodeServiceCapability_RPC{Type: csi.NodeServiceCapability_RPC_EXPAND_VOLUME}
-	grows := &csi.NodeServiceCapability{Type: &csi.NodeServiceCapability_Rpc{Rpc: rpc}}
-	return &csi.NodeGetCapabilitiesResponse{Capabilities: []*csi.NodeServiceCapability{grows}}, nil
+	expansion := &csi.NodeServiceCapability{Type: &csi.NodeServiceCapability_Rpc{Rpc: rpc}}
+	return &csi.NodeGetCapabilitiesResponse{Capabilities: []*csi.NodeServiceCapability{expansion}}, nil
 }
 
 func (n node) NodePublishVolume(
-	_ context.Context, asked *csi.NodePublishVolumeRequest,
+	_ context.Context, request *csi.NodePublishVolumeRequest,
 ) (*csi.NodePublishVolumeResponse, error) {
-	if asked.GetPublishContext()[attached] != n.node {
+	if request.GetPublishContext()[attachedToKey] != n.node {
 		return nil, status.Error(codes.FailedPrecondition, "the volume is not attached to this node")
 	}
-	target := asked.GetTargetPath()
+	target := request.GetTargetPath()
 	if err := os.MkdirAll(target, 0o755); err != nil {
 		return nil, err
 	}
-	err := syscall.Mount(n.files(volumes, asked.GetVolumeId()), target, "", syscall.MS_BIND, "")
+	err := syscall.Mount(n.dir(volumes, request.GetVolumeId()), target, "", syscall.MS_BIND, "")
 	return &csi.NodePublishVolumeResponse{}, err
 }
 
-// EINVAL says that nothing is mounted there, as when this is asked twice.
+// EINVAL means that nothing is mounted at the target, for example on a repeated call.
 func (node) NodeUnpublishVolume(
-	_ context.Context, asked *csi.NodeUnpublishVolumeRequest,
+	_ context.Context, request *csi.NodeUnpublishVolumeRequest,
 ) (*csi.NodeUnpublishVolumeResponse, error) {
-	target := asked.GetTargetPath()
+	target := request.GetTargetPath()
 	err := syscall.Unmount(target, 0)
 	if err == nil || errors.Is(err, syscall.EINVAL) {
 		err = os.Remove(target)
@@ -79,7 +79,7 @@ func (node) NodeUnpublishVolume(
 }
 
 func (node) NodeExpandVolume(
-	_ context.Context, asked *csi.NodeExpandVolumeRequest,
+	_ context.Context, request *csi.NodeExpandVolumeRequest,
 ) (*csi.NodeExpandVolumeResponse, error) {
-	return &csi.NodeExpandVolumeResponse{CapacityBytes: asked.GetCapacityRange().GetRequiredBytes()}, nil
+	return &csi.NodeExpandVolumeResponse{CapacityBytes: request.GetCapacityRange().GetRequiredBytes()}, nil
 }

@@ -1,5 +1,5 @@
-// An operator as most are written: of an object of its own kind it makes all that a database consists of, and says in its status how many
-// members are ready. The databases are etcd's.
+// A typical operator: for each Database custom resource it creates the objects of an etcd cluster, and reports the
+// number of ready members in the status.
 package main
 
 import (
@@ -28,7 +28,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	builder := ctrl.NewControllerManagedBy(manager).For(empty()).Owns(&appsv1.StatefulSet{})
+	builder := ctrl.NewControllerManagedBy(manager).For(newDatabase()).Owns(&appsv1.StatefulSet{})
 	if err := builder.Complete(operator{manager.GetClient()}); err != nil {
 		log.Fatal(err)
 	}
@@ -37,24 +37,24 @@ func main() {
 	}
 }
 
-func empty() *unstructured.Unstructured {
+func newDatabase() *unstructured.Unstructured {
 	database := &unstructured.Unstructured{}
 	database.SetGroupVersionKind(kind)
 	return database
 }
 
 func (o operator) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
-	database := empty()
+	database := newDatabase()
 	err := o.Get(ctx, request.NamespacedName, database)
-	// What belongs to it is deleted with it.
+	// Owned objects are garbage collected with the Database.
 	if err != nil || database.GetDeletionTimestamp() != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	for _, part := range parts(request.Namespace, request.Name) {
-		if err := controllerutil.SetControllerReference(database, part, o.Scheme()); err != nil {
+	for _, object := range ownedObjects(request.Namespace, request.Name) {
+		if err := controllerutil.SetControllerReference(database, object, o.Scheme()); err != nil {
 			return ctrl.Result{}, err
 		}
-		if err := client.IgnoreAlreadyExists(o.Create(ctx, part)); err != nil {
+		if err := client.IgnoreAlreadyExists(o.Create(ctx, object)); err != nil {
 			return ctrl.Result{}, err
 		}
 	}
@@ -62,12 +62,12 @@ func (o operator) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Res
 	if err := o.Get(ctx, request.NamespacedName, members); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
-	return ctrl.Result{}, o.tell(ctx, database, int64(members.Status.ReadyReplicas))
+	return ctrl.Result{}, o.updateStatus(ctx, database, int64(members.Status.ReadyReplicas))
 }
 
-func (o operator) tell(ctx context.Context, database *unstructured.Unstructured, ready int64) error {
-	known, found, err := unstructured.NestedInt64(database.Object, "status", "readyMembers")
-	if err != nil || found && known == ready {
+func (o operator) updateStatus(ctx context.Context, database *unstructured.Unstructured, ready int64) error {
+	current, found, err := unstructured.NestedInt64(database.Object, "status", "readyMembers")
+	if err != nil || found && current == ready {
 		return err
 	}
 	if err := unstructured.SetNestedField(database.Object, ready, "status", "readyMembers"); err != nil {

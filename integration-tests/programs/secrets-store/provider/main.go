@@ -1,6 +1,6 @@
-// A provider of secrets for the Secrets Store driver: the one that its module has for tests, with a secret to tell.
+// A provider for the Secrets Store CSI driver: the fake provider from the driver's module, serving one secret.
 //
-// Its argument is the socket where the driver looks for it.
+// Its argument is the socket path where the driver expects it.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 }
 
 func serve(socket string) error {
-	// One that was killed has left its socket behind.
+	// A killed provider leaves a stale socket behind.
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

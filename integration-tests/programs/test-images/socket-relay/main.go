@@ -1,5 +1,5 @@
-// Stands in for the proxy mode of hostpathplugin, by which Kubernetes' tests answer a node in a driver's place: each connection to a Unix
-// socket is joined with the next one to a TCP port.
+// Replaces the proxy mode of hostpathplugin, which lets Kubernetes' tests act as a CSI driver for a node. Each
+// connection to a Unix socket is relayed to the next connection to a TCP port.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 func main() {
 	endpoint := flag.String("endpoint", "", "the path of the socket that the node dials")
 	proxy := flag.String("proxy-endpoint", "", "tcp://:PORT, which the test dials")
-	flag.Int("v", 0, "has no effect")
+	flag.Int("v", 0, "ignored")
 	flag.Parse()
 	tests := must(net.Listen("tcp", strings.TrimPrefix(*proxy, "tcp://")))
 	os.Remove(*endpoint)

@@ -1,4 +1,4 @@
-//! What a client was told was done is in the history, at the revision and in the place that it was told.
+//! Every acknowledged write is in the history, with the revision and the previous value that the client received.
 
 use xebec_store::kv::Revision;
 
@@ -10,36 +10,38 @@ pub(super) fn check(record: &Record, reference: &Reference) -> Vec<String> {
 }
 
 fn problems(call: &Call, reference: &Reference) -> Vec<String> {
-    let Response::Done { revision, before } = &call.told else {
-        return differs(call, reference).into_iter().collect();
+    let Response::Done { revision, before } = &call.response else {
+        return check_failed_compare(call, reference).into_iter().collect();
     };
-    let keys: &[Key] = match &call.ask {
+    let keys: &[Key] = match &call.request {
         Request::Put { keys, .. } => keys,
         Request::Delete { key } | Request::Swap { key, .. } => std::slice::from_ref(key),
-        Request::Get { .. } | Request::Peek { .. } => return Vec::new(),
+        Request::Get { .. } | Request::LocalGet { .. } => return Vec::new(),
     };
-    let found = keys.iter().enumerate().filter_map(|(at, key)| {
-        let told = told_before(&call.ask, before.get(at).copied().flatten());
-        problem(call, reference, *key, *revision, told)
+    let found = keys.iter().enumerate().filter_map(|(index, key)| {
+        let reported = reported_previous(&call.request, before.get(index).copied().flatten());
+        problem(call, reference, *key, *revision, reported)
     });
     found.collect()
 }
 
-/// A successful comparison says what stood there.
-fn told_before(ask: &Request, answered: Option<Value>) -> Option<Value> {
-    match ask {
+/// Returns the previous value implied by the response. For a successful compare-and-swap it is the expected value.
+fn reported_previous(request: &Request, returned: Option<Value>) -> Option<Value> {
+    match request {
         Request::Swap { expected, .. } => Some(*expected),
-        _ => answered,
+        _ => returned,
     }
 }
 
 fn problem(call: &Call, reference: &Reference, key: Key, revision: Revision, before: Option<Value>) -> Option<String> {
-    let wanted = match &call.ask {
+    let wanted = match &call.request {
         Request::Put { value, .. } | Request::Swap { value, .. } => Some(Some(*value)),
-        // A key that was not there is not removed: nothing happened.
+        // Deleting a missing key changes nothing.
         Request::Delete { .. } if before.is_none() => {
-            let there = reference.value_at(key, revision);
-            return there.map(|value| format!("key {key} was not there at {revision}, but it was {value}: {call:?}"));
+            let existing = reference.value_at(key, revision);
+            return existing.map(|value| {
+                format!("key {key} was reported missing at revision {revision}, but had value {value}: {call:?}")
+            });
         }
         _ => Some(None),
     };
@@ -47,14 +49,17 @@ fn problem(call: &Call, reference: &Reference, key: Key, revision: Revision, bef
     if found != wanted {
         return Some(format!("acknowledged and lost: history has {found:?} for key {key} at {revision}: {call:?}"));
     }
-    let stood = reference.value_at(key, revision - 1);
-    (stood != before).then(|| format!("key {key} stood at {stood:?} before {revision}, told was {before:?}: {call:?}"))
+    let actual = reference.value_at(key, revision - 1);
+    (actual != before).then(|| {
+        format!("key {key} was {actual:?} before revision {revision}, but the response reported {before:?}: {call:?}")
+    })
 }
 
-fn differs(call: &Call, reference: &Reference) -> Option<String> {
-    let (Request::Swap { key, .. }, Response::Differs { revision, found }) = (&call.ask, &call.told) else {
+fn check_failed_compare(call: &Call, reference: &Reference) -> Option<String> {
+    let (Request::Swap { key, .. }, Response::CompareFailed { revision, found }) = (&call.request, &call.response)
+    else {
         return None;
     };
-    let stood = reference.value_at(*key, *revision);
-    (stood != *found).then(|| format!("key {key} stood at {stood:?} at {revision}: {call:?}"))
+    let actual = reference.value_at(*key, *revision);
+    (actual != *found).then(|| format!("key {key} was {actual:?} at revision {revision}: {call:?}"))
 }

@@ -1,4 +1,4 @@
-//! What must hold of every simulation, one invariant a file. Each gives the violations that it finds, in words.
+//! The invariants of every simulation, one per file. Each check returns descriptions of the violations that it finds.
 
 mod acknowledged;
 mod agreement;
@@ -42,13 +42,14 @@ const CHECKS: [(&str, Check); 15] = [
     ("watch resumable", watch_resumable::check),
 ];
 
-/// All violations; a few of each kind, because one often brings many.
+/// Returns the violations, limited to a few per invariant because one often causes many more.
 pub(crate) fn violations(record: &Record) -> Vec<String> {
     let reference = Reference::of(record);
     let named = |(name, check): &(&str, Check)| {
         let found = check(record, &reference);
         let more = found.len().saturating_sub(3);
-        let mut lines: Vec<String> = found.into_iter().take(3).map(|what| format!("{name}: {what}")).collect();
+        let mut lines: Vec<String> =
+            found.into_iter().take(3).map(|violation| format!("{name}: {violation}")).collect();
         lines.extend((more > 0).then(|| format!("{name}: and {more} more")));
         lines
     };

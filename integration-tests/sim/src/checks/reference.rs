@@ -1,4 +1,4 @@
-//! What happened, as the members applied it: every revision with its changes.
+//! The reference history: every revision and its changes, as the members applied them.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use xebec_store::kv::{Event, Revision};
 
 use crate::record::{Key, Record, Value, key_of, value_of};
 
-/// The one history that all members share; whether they do, `agreement.rs` checks.
+/// The history that all members share. `agreement.rs` checks that they do.
 pub(super) struct Reference {
     pub(super) revisions: BTreeMap<Revision, Vec<Event>>,
     keys: BTreeMap<Key, BTreeMap<Revision, Option<Value>>>,
@@ -15,30 +15,30 @@ pub(super) struct Reference {
 impl Reference {
     pub(super) fn of(record: &Record) -> Reference {
         let mut reference = Reference { revisions: BTreeMap::new(), keys: BTreeMap::new() };
-        for heard in &record.heard {
-            let Some(revision) = heard.events.first().map(|event| event.revision) else { continue };
+        for applied in &record.observed {
+            let Some(revision) = applied.events.first().map(|event| event.revision) else { continue };
             if reference.revisions.contains_key(&revision) {
                 continue;
             }
-            reference.revisions.insert(revision, heard.events.clone());
-            for (key, event) in heard.events.iter().filter_map(|event| Some((key_of(&event.key)?, event))) {
+            reference.revisions.insert(revision, applied.events.clone());
+            for (key, event) in applied.events.iter().filter_map(|event| Some((key_of(&event.key)?, event))) {
                 reference.keys.entry(key).or_default().insert(revision, current(event));
             }
         }
         reference
     }
 
-    /// A key as it stood at a revision.
+    /// Returns the value of a key at a revision.
     pub(super) fn value_at(&self, key: Key, revision: Revision) -> Option<Value> {
         self.keys.get(&key)?.range(..=revision).next_back().and_then(|(_, value)| *value)
     }
 
-    /// What a revision made of a key; `None`: it did not touch it.
+    /// Returns the change that a revision made to a key, or `None` if it did not touch the key.
     pub(super) fn change(&self, key: Key, revision: Revision) -> Option<Option<Value>> {
         self.keys.get(&key)?.get(&revision).copied()
     }
 
-    /// All values that were put: revision, key, value.
+    /// Returns every put as (revision, key, value).
     pub(super) fn puts(&self) -> impl Iterator<Item = (Revision, Key, Value)> {
         let of_key = |(key, changes): (&Key, &BTreeMap<Revision, Option<Value>>)| {
             let key = *key;

@@ -1,4 +1,4 @@
-//! What a client was told was refused, with certainty, never happens.
+//! A write that was definitely rejected is never applied.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use crate::record::{Record, Request, Response};
 
 pub(super) fn check(record: &Record, reference: &Reference) -> Vec<String> {
     let put: BTreeMap<_, _> = reference.puts().map(|(revision, _, value)| (value, revision)).collect();
-    let refused = record.calls.iter().filter(|call| matches!(call.told, Response::Refused(_)));
-    let happened = refused.filter_map(|call| match &call.ask {
+    let refused = record.calls.iter().filter(|call| matches!(call.response, Response::Rejected(_)));
+    let applied = refused.filter_map(|call| match &call.request {
         Request::Put { value, .. } | Request::Swap { value, .. } => Some((call, put.get(value)?)),
         _ => None,
     });
-    happened.map(|(call, revision)| format!("happened at revision {revision}: {call:?}")).collect()
+    applied.map(|(call, revision)| format!("rejected write was applied at revision {revision}: {call:?}")).collect()
 }

@@ -1,4 +1,4 @@
-//! A watcher is given revisions in their order.
+//! A watcher receives revisions in order.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use crate::record::{Record, WatchResponse};
 
 pub(super) fn check(record: &Record, _reference: &Reference) -> Vec<String> {
     let mut last = BTreeMap::new();
-    let back = record.watched.iter().filter_map(|watched| {
-        let WatchResponse::Batch { events } = &watched.given else { return None };
+    let regressions = record.watched.iter().filter_map(|watched| {
+        let WatchResponse::Batch { events } = &watched.response else { return None };
         let revision = events.first()?.revision;
         let before = last.insert(watched.watcher, revision)?;
-        (before > revision).then(|| format!("watcher {} was given {revision} after {before}", watched.watcher))
+        (before > revision).then(|| format!("watcher {} received revision {revision} after {before}", watched.watcher))
     });
-    back.collect()
+    regressions.collect()
 }

@@ -1,4 +1,4 @@
-//! A watcher that goes on after a revision, at any member, is given the next one first.
+//! A watcher that resumes after a revision, on any member, receives the next revision first.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ pub(super) fn check(record: &Record, reference: &Reference) -> Vec<String> {
     let mut resumed = BTreeMap::new();
     let mut problems = Vec::new();
     for watched in &record.watched {
-        match &watched.given {
+        match &watched.response {
             WatchResponse::Resumed { after } => {
                 resumed.insert(watched.watcher, *after);
             }
@@ -20,10 +20,12 @@ pub(super) fn check(record: &Record, reference: &Reference) -> Vec<String> {
             WatchResponse::Batch { events } => {
                 let Some(after) = resumed.remove(&watched.watcher) else { continue };
                 let next = reference.revisions.range(after + 1..).next().map(|(revision, _)| *revision);
-                let given = events.first().map(|event| event.revision);
-                if given != next {
+                let received = events.first().map(|event| event.revision);
+                if received != next {
                     let watcher = watched.watcher;
-                    problems.push(format!("watcher {watcher} went on after {after} with {given:?}, not {next:?}"));
+                    problems.push(format!(
+                        "watcher {watcher} resumed after revision {after} with {received:?}, expected {next:?}"
+                    ));
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! A watcher is given no change twice.
+//! A watcher never receives a change twice.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ pub(super) fn check(record: &Record, _reference: &Reference) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut problems = Vec::new();
     for watched in &record.watched {
-        let WatchResponse::Batch { events } = &watched.given else { continue };
+        let WatchResponse::Batch { events } = &watched.response else { continue };
         for event in events {
             if !seen.insert((watched.watcher, event.revision, event.key.clone())) {
-                problems.push(format!("watcher {} was given {event:?} twice", watched.watcher));
+                problems.push(format!("watcher {} received {event:?} twice", watched.watcher));
             }
         }
     }

@@ -1,4 +1,4 @@
-# A part for each index; the last one fails for good.
+# An Indexed Job whose last index fails without being retried.
 apiVersion: batch/v1
 kind: Job
 metadata: {name: unload, namespace: default}
@@ -16,7 +16,7 @@ spec:
         image: localhost/busybox:1
         command: [sh, -c, 'echo "$(hostname) does part $JOB_COMPLETION_INDEX"; test $JOB_COMPLETION_INDEX != 3 || exit 7']
 ---
-# It has succeeded when its first part has, which the other would outlast.
+# This Job succeeds as soon as index 0 does, while index 1 is still running.
 apiVersion: batch/v1
 kind: Job
 metadata: {name: search, namespace: default}
@@ -45,7 +45,7 @@ spec:
           restartPolicy: OnFailure
           containers: [{name: bell, image: 'localhost/busybox:1', command: [echo, all is well]}]
 ---
-# It takes twice what it asks for, which is four times what it should.
+# The pod uses twice its CPU request, which is four times the autoscaler's target.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: pumps, namespace: default}

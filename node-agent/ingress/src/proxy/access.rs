@@ -1,6 +1,6 @@
-//! The access log: a line for each request that is answered, and for each connection that is led as a whole, if anybody wants them.
+//! The access log: if enabled, one line for each request and for each connection that is proxied as a whole.
 //!
-//! Of what a request asks for, the path alone is written. What follows it may be a secret.
+//! Only the path of a request is logged, because the query string may contain secrets.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use http::uri::Authority;
 use http::{Method, StatusCode, Uri};
 use tracing::{Level, debug, enabled};
 
-use super::client::Client;
-use super::request_target::authority;
+use super::frontend::client::Client;
+use super::request::target::authority;
 use crate::table::Owner;
 
-/// By which the settings of the log know it. Its lines are of the level `debug`.
+/// The tracing target that selects the access log. Its lines have the level `debug`.
 const TARGET: &str = "access";
 
-/// A request until it is answered.
+/// The details of a request, held until its response is logged.
 pub(super) struct AccessLogEntry {
     client: Client,
     method: Method,
@@ -26,8 +26,8 @@ pub(super) struct AccessLogEntry {
 }
 
 impl AccessLogEntry {
-    /// Nothing if nobody wants the line.
-    pub(super) fn of(client: Client, parts: &Parts) -> Option<AccessLogEntry> {
+    /// Returns `None` if the access log is disabled.
+    pub(super) fn new(client: Client, parts: &Parts) -> Option<AccessLogEntry> {
         let entry = || AccessLogEntry {
             client,
             method: parts.method.clone(),
@@ -37,8 +37,8 @@ impl AccessLogEntry {
         enabled!(target: TARGET, Level::DEBUG).then(entry)
     }
 
-    /// Writes the line; `owner` is whose rule it was, if any.
-    pub(super) fn write(self, owner: Option<&Owner>, status: StatusCode, took: Duration) {
+    /// Writes the line. `owner` is the owner of the matched rule, if any.
+    pub(super) fn write(self, owner: Option<&Owner>, status: StatusCode, elapsed: Duration) {
         debug!(
             target: TARGET,
             client = %self.client.address,
@@ -46,19 +46,19 @@ impl AccessLogEntry {
             host = self.authority.as_ref().map(Authority::host),
             path = self.uri.path(),
             status = status.as_u16(),
-            ms = took.as_millis(),
+            ms = elapsed.as_millis(),
             rule = owner.map(display),
         );
     }
 }
 
-/// A connection got a pod, or none.
-pub(super) fn connected(client: IpAddr, owner: &Owner, status: StatusCode, took: Duration) {
+/// Logs the outcome of connecting a proxied connection to a pod.
+pub(super) fn log_connection(client: IpAddr, owner: &Owner, status: StatusCode, elapsed: Duration) {
     debug!(
         target: TARGET,
         %client,
         status = status.as_u16(),
-        ms = took.as_millis(),
+        ms = elapsed.as_millis(),
         rule = %owner,
     );
 }
@@ -86,7 +86,7 @@ mod tests {
         }
     }
 
-    /// What is written of a request where the log has this level.
+    /// Returns the log output for one request at this log level.
     fn logged(level: Level) -> String {
         let (log, client) = (Log::default(), Client::new([192, 0, 2, 7].into(), EntryPoint::Http));
         let writer = log.clone();
@@ -95,7 +95,7 @@ mod tests {
         with_default(subscriber, || {
             let request = http::Request::get("/buy?token=secret").header("host", "shop.example:80");
             let (parts, ()) = request.body(()).unwrap().into_parts();
-            if let Some(entry) = AccessLogEntry::of(client, &parts) {
+            if let Some(entry) = AccessLogEntry::new(client, &parts) {
                 let owner = Owner::ingress(&Name::new("shop", "web"));
                 entry.write(Some(&owner), StatusCode::OK, Duration::from_millis(3));
             }
@@ -105,12 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_a_line_for_who_wants_it() {
+    fn request_is_logged_at_debug_level_without_its_query() {
         let line = logged(Level::DEBUG);
-        for words in
+        for expected in
             ["access", "192.0.2.7", "method=GET", "\"shop.example\"", "path=\"/buy\"", "status=200", "ms=3", "shop/web"]
         {
-            assert!(line.contains(words), "{words} in {line}");
+            assert!(line.contains(expected), "{expected} in {line}");
         }
         assert!(!line.contains("secret"), "{line}");
         assert_eq!(logged(Level::INFO), "");

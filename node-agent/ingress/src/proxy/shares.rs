@@ -1,17 +1,18 @@
-//! Divides a limited resource so that nobody can take all of it: a holder gets more only while it has less than eight times what is still
-//! free. One that is alone can use eight ninths, and a newcomer always finds room unless very many are at their limit together.
+//! Shares a limited resource so that no holder can take all of it: a holder gets more only while it has less than eight
+//! times what is still free. A single holder can use eight ninths, and a new holder always finds room unless very many
+//! are at their limit at once.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A larger factor wastes less, and lets fewer greedy holders exhaust the resource.
+/// A larger factor wastes less, but fewer greedy holders suffice to exhaust the resource.
 const FACTOR: usize = 8;
 
-/// A resource and who holds how much of it.
+/// A limited resource and its usage per holder.
 pub(super) struct Shares {
     total: usize,
-    /// Holders are known by a keyed hash, so that taking a unit allocates nothing.
+    /// Holders are identified by a keyed hash, so that taking a unit does not allocate.
     hasher: RandomState,
     usage: Mutex<Usage>,
 }
@@ -19,7 +20,7 @@ pub(super) struct Shares {
 #[derive(Default)]
 struct Usage {
     used: usize,
-    /// Has no entries with zero, so no more than `total`.
+    /// Contains no zero counts, so it has at most `total` entries.
     by_holder: HashMap<u64, usize>,
 }
 
@@ -28,12 +29,12 @@ impl Shares {
         Arc::new(Shares { total, hasher: RandomState::new(), usage: Mutex::default() })
     }
 
-    /// One unit for this holder, unless it has its share.
+    /// Takes one unit, unless the holder already has its share.
     pub(super) fn take(self: &Arc<Self>, holder: impl Hash) -> Option<Permit> {
         self.take_up_to(holder, usize::MAX)
     }
 
-    /// The same for a holder that has a limit of its own too.
+    /// Like `take`, with an additional limit for this holder.
     pub(super) fn take_up_to(self: &Arc<Self>, holder: impl Hash, limit: usize) -> Option<Permit> {
         let holder = self.hasher.hash_one(holder);
         let mut usage = self.usage();
@@ -51,7 +52,7 @@ impl Shares {
     }
 }
 
-/// One unit, until it is dropped.
+/// One unit of the resource, released on drop.
 pub(super) struct Permit {
     shares: Arc<Shares>,
     holder: u64,
@@ -74,8 +75,8 @@ mod tests {
     #[test]
     fn greedy_holders_leave_room_for_a_newcomer() {
         let shares = Shares::new(900);
-        let all = |holder: &str| std::iter::from_fn(|| shares.take(holder)).collect::<Vec<_>>();
-        let taken = ["a", "b", "c"].map(all);
+        let take_all = |holder: &str| std::iter::from_fn(|| shares.take(holder)).collect::<Vec<_>>();
+        let taken = ["a", "b", "c"].map(take_all);
         assert_eq!(taken.each_ref().map(Vec::len), [800, 89, 10]);
         assert!(shares.take("d").is_some());
         drop(taken);

@@ -1,7 +1,7 @@
-//! Connections that are led as a whole, whatever is spoken over them.
+//! Forwards connections as opaque byte streams (TCP and TLS routes).
 //!
-//! A connection stays with its pod, also when that is no endpoint any more, until one of the two ends it. Who closes one direction can still
-//! hear the other; who breaks off breaks off the other end too.
+//! A connection stays with its pod until either side closes it, even if the pod is no longer an endpoint. Half-close is
+//! supported, and a reset by one side is propagated to the other.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,21 +13,21 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::server::TlsStream;
 
-use super::listener::prepare;
-use super::peers::Work;
-use super::refusal::Refusal;
-use super::tunnel::carry;
+use super::backend::peers::InFlightRequest;
+use super::frontend::listener::set_socket_options;
+use super::request::rejection::Rejection;
+use super::tunnel::relay;
 use super::{Shared, access};
 use crate::table::Stream;
 
-/// Pods that are tried.
-const TRIES: usize = 3;
-/// Nothing in either direction.
-const IDLE: Duration = Duration::from_secs(3600);
+/// Maximum number of pods tried for one connection.
+const MAX_TRIES: usize = 3;
+/// Timeout for a connection without traffic in either direction.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// A client's end, with TLS that ends here or without.
+/// A client connection, either plain TCP or with TLS terminated by the proxy.
 pub(super) trait OverTcp: AsyncRead + AsyncWrite + Unpin {
-    /// What is below.
+    /// Returns the underlying TCP stream.
     fn tcp(&self) -> &TcpStream;
 }
 
@@ -43,66 +43,67 @@ impl OverTcp for TlsStream<TcpStream> {
     }
 }
 
-/// Leads a client to a pod until both have ended. The pod gets first what was `heard` of the client already.
-pub(super) async fn lead(shared: &Shared, stream: &Stream, from: IpAddr, mut client: impl OverTcp, heard: &[u8]) {
-    let begun = Instant::now();
+/// Forwards a client's connection to a pod until both sides have closed. `buffered` holds bytes already read from the
+/// client, which are sent first.
+pub(super) async fn forward(shared: &Shared, stream: &Stream, from: IpAddr, mut client: impl OverTcp, buffered: &[u8]) {
+    let started = Instant::now();
     let admitted = shared.admission.admit(&stream.route, from, false);
-    let found = match &admitted {
-        Ok(_) => find(shared, stream).await,
-        Err(refusal) => Err(refusal.clone()),
+    let connected = match &admitted {
+        Ok(_) => connect(shared, stream).await,
+        Err(rejection) => Err(rejection.clone()),
     };
-    let status = found.as_ref().map_or_else(Refusal::status, |_| StatusCode::OK);
+    let status = connected.as_ref().map_or_else(Rejection::status, |_| StatusCode::OK);
     let owner = &stream.route.owner;
-    shared.metrics.count(Some(owner), status, begun.elapsed());
-    access::connected(from, owner, status, begun.elapsed());
-    let (mut pod, _work) = match found {
-        Ok(found) => found,
-        Err(refusal) => {
-            tracing::debug!(%owner, %refusal, "a connection is refused");
-            return break_off(client.tcp());
+    shared.metrics.count(Some(owner), status, started.elapsed());
+    access::log_connection(from, owner, status, started.elapsed());
+    let (mut pod, _in_flight) = match connected {
+        Ok(connected) => connected,
+        Err(rejection) => {
+            tracing::debug!(%owner, refusal = %rejection, "connection rejected");
+            return reset_on_drop(client.tcp());
         }
     };
-    let carried = match timeout(stream.route.options.send_timeout, pod.write_all(heard)).await {
-        Ok(Ok(())) => carry(&mut client, &mut pod, IDLE).await,
+    let result = match timeout(stream.route.options.send_timeout, pod.write_all(buffered)).await {
+        Ok(Ok(())) => relay(&mut client, &mut pod, IDLE_TIMEOUT).await,
         Ok(Err(error)) => Err(error),
         Err(_) => Err(io::ErrorKind::TimedOut.into()),
     };
-    if let Err(error) = carried {
-        tracing::debug!(%owner, %error, "a connection ended");
+    if let Err(error) = result {
+        tracing::debug!(%owner, %error, "connection closed with an error");
         if error.kind() == io::ErrorKind::ConnectionReset {
-            [client.tcp(), &pod].into_iter().for_each(break_off);
+            [client.tcp(), &pod].into_iter().for_each(reset_on_drop);
         }
     }
 }
 
-/// A connection to one of the pods, and what says that it is busy.
-async fn find(shared: &Shared, stream: &Stream) -> Result<(TcpStream, Work), Refusal> {
-    let backend = stream.backend.as_ref().ok_or(Refusal::NoBackend(StatusCode::INTERNAL_SERVER_ERROR))?;
-    let (mut tried, mut refusal) = (Vec::new(), Refusal::NoEndpoints);
-    while tried.len() < TRIES
+/// Connects to one of the backend's pods. Returns the connection and its in-flight guard.
+async fn connect(shared: &Shared, stream: &Stream) -> Result<(TcpStream, InFlightRequest), Rejection> {
+    let backend = stream.backend.as_ref().ok_or(Rejection::NoBackend(StatusCode::INTERNAL_SERVER_ERROR))?;
+    let (mut tried, mut rejection) = (Vec::new(), Rejection::NoEndpoints);
+    while tried.len() < MAX_TRIES
         && let Some(peer) = shared.peers.choose(backend, &tried, rand::random::<u32>() as usize)
     {
-        let work = peer.begin();
+        let in_flight = peer.start_request();
         match timeout(stream.route.options.connect_timeout, TcpStream::connect(peer.address)).await {
             Ok(Ok(pod)) => {
-                prepare(&pod);
-                return Ok((pod, work));
+                set_socket_options(&pod);
+                return Ok((pod, in_flight));
             }
             Ok(Err(error)) => {
-                tracing::debug!(pod = %peer.address, %error, "no connection to a pod");
-                refusal = Refusal::Unreachable;
+                tracing::debug!(pod = %peer.address, %error, "failed to connect to pod");
+                rejection = Rejection::Unreachable;
             }
-            Err(_) => refusal = Refusal::Late,
+            Err(_) => rejection = Rejection::BackendTimeout,
         }
-        peer.shun();
+        peer.mark_unreachable();
         tried.push(peer.address);
     }
-    Err(refusal)
+    Err(rejection)
 }
 
-/// When it is dropped, the other end hears that this was not all.
-fn break_off(tcp: &TcpStream) {
+/// Makes the socket send a reset when dropped, so that the peer sees that the stream is incomplete.
+fn reset_on_drop(tcp: &TcpStream) {
     if let Err(error) = tcp.set_zero_linger() {
-        tracing::debug!(%error, "cannot reset a connection");
+        tracing::debug!(%error, "failed to reset connection");
     }
 }

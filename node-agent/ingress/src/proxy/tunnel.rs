@@ -1,4 +1,4 @@
-//! Bytes both ways, whatever they mean: of WebSockets, and of connections that were never HTTP.
+//! Copies bytes in both directions, for upgraded connections such as WebSockets and for non-HTTP connections.
 
 use std::io;
 use std::pin::Pin;
@@ -11,59 +11,59 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
 
-/// From the answer's head to the connection: the time to write a few hundred bytes.
-const HANDOVER: Duration = Duration::from_secs(10);
-/// Nothing in either direction, where the Ingress allows no more.
-const IDLE: Duration = Duration::from_secs(3600);
+/// Timeout for taking over the connections after the upgrade response, which takes only a few hundred bytes to write.
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Idle timeout of a tunnel, unless the read timeout of the Ingress is longer.
+const MIN_IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Joins the two ends, once both have agreed, until one closes or both are silent.
+/// Waits for both upgrades, then tunnels between client and pod until the connection closes or is idle for too long.
 pub(super) async fn join(client: OnUpgrade, pod: OnUpgrade, read_timeout: Duration) {
     let both = async { tokio::try_join!(client, pod) };
-    match tokio::time::timeout(HANDOVER, both).await {
+    match tokio::time::timeout(UPGRADE_TIMEOUT, both).await {
         Ok(Ok((client, pod))) => {
             let (mut client, mut pod) = (TokioIo::new(client), TokioIo::new(pod));
-            if let Err(error) = carry(&mut client, &mut pod, read_timeout.max(IDLE)).await {
-                tracing::debug!(%error, "an upgraded connection ended");
+            if let Err(error) = relay(&mut client, &mut pod, read_timeout.max(MIN_IDLE_TIMEOUT)).await {
+                tracing::debug!(%error, "upgraded connection closed with an error");
             }
         }
-        Ok(Err(error)) => tracing::debug!(%error, "an upgraded connection was lost"),
-        Err(_) => tracing::debug!("an upgraded connection was not handed over in time"),
+        Ok(Err(error)) => tracing::debug!(%error, "connection upgrade failed"),
+        Err(_) => tracing::debug!("connection upgrade timed out"),
     }
 }
 
-/// Carries bytes until both ends have closed, one has broken off, or both were silent for so long. Who closes can still hear the other.
-pub(super) async fn carry<C, P>(client: &mut C, pod: &mut P, idle: Duration) -> io::Result<()>
+/// Copies bytes until both sides have closed, one fails, or there is no traffic for `idle`. Supports half-close.
+pub(super) async fn relay<C, P>(client: &mut C, pod: &mut P, idle: Duration) -> io::Result<()>
 where
     C: AsyncRead + AsyncWrite + Unpin,
     P: AsyncRead + AsyncWrite + Unpin,
 {
-    let moved = Mutex::new(Instant::now());
-    let mut client = ActivityStream { inner: client, moved: &moved };
-    let silence = async {
+    let last_activity = Mutex::new(Instant::now());
+    let mut client = ActivityStream { inner: client, last_activity: &last_activity };
+    let idle_timeout = async {
         loop {
-            let until = *moved.lock().unwrap_or_else(PoisonError::into_inner) + idle;
-            if Instant::now() >= until {
+            let deadline = *last_activity.lock().unwrap_or_else(PoisonError::into_inner) + idle;
+            if Instant::now() >= deadline {
                 return;
             }
-            sleep_until(until).await;
+            sleep_until(deadline).await;
         }
     };
     tokio::select! {
-        carried = tokio::io::copy_bidirectional(&mut client, pod) => carried.map(drop),
-        () = silence => Err(io::Error::new(io::ErrorKind::TimedOut, "both ends are silent")),
+        result = tokio::io::copy_bidirectional(&mut client, pod) => result.map(drop),
+        () = idle_timeout => Err(io::Error::new(io::ErrorKind::TimedOut, "idle timeout exceeded")),
     }
 }
 
-/// The client's end. All that moves passes here, so this is where it is noted.
+/// Wraps the client's stream, which all traffic passes through, and records the time of the last activity.
 struct ActivityStream<'a, T> {
     inner: T,
-    moved: &'a Mutex<Instant>,
+    last_activity: &'a Mutex<Instant>,
 }
 
 impl<T> ActivityStream<'_, T> {
-    fn note<R>(&self, polled: Poll<R>) -> Poll<R> {
+    fn record_activity<R>(&self, polled: Poll<R>) -> Poll<R> {
         if polled.is_ready() {
-            *self.moved.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+            *self.last_activity.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
         }
         polled
     }
@@ -72,14 +72,14 @@ impl<T> ActivityStream<'_, T> {
 impl<T: AsyncRead + Unpin> AsyncRead for ActivityStream<'_, T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.inner).poll_read(cx, buf);
-        self.note(polled)
+        self.record_activity(polled)
     }
 }
 
 impl<T: AsyncWrite + Unpin> AsyncWrite for ActivityStream<'_, T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.inner).poll_write(cx, buf);
-        self.note(polled)
+        self.record_activity(polled)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

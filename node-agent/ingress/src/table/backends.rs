@@ -1,4 +1,4 @@
-//! The pods behind a Service's port.
+//! Resolves Service ports to the pods behind them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,59 +8,58 @@ use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointPort;
 use k8s_openapi::api::networking::v1::IngressServiceBackend;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use xebec_api::Meta;
-use xebec_api::endpoint_slice::{EndpointFacts, SliceFacts};
-use xebec_api::gateway::{RouteKind, Transport};
-use xebec_api::hosts::Namespaces;
+use xebec_gateway::hosts::Namespaces;
+use xebec_gateway::{RouteKind, Transport};
+use xebec_model::Meta;
+use xebec_model::networking::endpoint_slice::{EndpointInfo, SliceInfo};
 
 use super::destinations::ALLOW_FROM;
-use super::world::Name;
+use super::state::Name;
 
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
-/// The label of EndpointSlices that list the pods which a Service selects.
+/// The label of EndpointSlices that list the pods selected by a Service.
 const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io");
 /// The port's `appProtocol` for HTTP/2 without TLS.
 const H2C: &str = "kubernetes.io/h2c";
 
-/// What pods speak.
+/// The protocol used to connect to pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
     /// HTTP/1.1.
     #[default]
     Http,
-    /// HTTP/1.1 over TLS, whatever certificate the pod shows.
+    /// HTTP/1.1 over TLS, without certificate verification.
     Https,
     /// HTTP/2 without TLS.
     H2c,
-    /// HTTP/2 over TLS, whatever certificate the pod shows.
+    /// HTTP/2 over TLS, without certificate verification.
     H2,
 }
 
-/// Who gets the requests of a route.
+/// The destination of a route's requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backend {
-    /// What they speak.
     pub protocol: Protocol,
-    /// Those that are ready. While nobody is, those that are ending and still answer.
+    /// The ready endpoints or, if there are none, those that are terminating but still serving.
     pub endpoints: Vec<SocketAddr>,
-    /// In place of them: a host that DNS knows, and its port.
+    /// The external host and port of an ExternalName Service, used instead of `endpoints`.
     pub outside: Option<(String, u16)>,
 }
 
 impl Backend {
-    /// Whether there may be somebody.
-    pub fn is_there(&self) -> bool {
+    /// Whether the backend has endpoints or an external host.
+    pub fn has_targets(&self) -> bool {
         self.outside.is_some() || !self.endpoints.is_empty()
     }
 }
 
-/// A port of a Service, as a rule names it.
+/// A rule's reference to a Service port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ServicePortRef {
     pub(super) service: Name,
     port: PortRef,
     transport: Transport,
-    /// Said by the rule. Absent: the Service's port says it.
+    /// Set by the rule. If `None`, the Service port determines it.
     protocol: Option<Protocol>,
 }
 
@@ -89,42 +88,43 @@ impl ServicePortRef {
         ServicePortRef { service: Name::new(namespace, &named.name), port, transport: Transport::Tcp, protocol }
     }
 
-    /// As a route of this kind names it.
-    pub(super) fn by_route(kind: RouteKind, service: Name, port: u16) -> ServicePortRef {
+    /// Returns the reference for a Gateway API route of this kind.
+    pub(super) fn for_route(kind: RouteKind, service: Name, port: u16) -> ServicePortRef {
         let protocol = (kind == RouteKind::Grpc).then_some(Protocol::H2c);
         ServicePortRef { service, port: PortRef::Number(port.into()), transport: kind.transport(), protocol }
     }
 
-    /// Its number. Rules that name the same backend share it.
-    pub(super) fn number(self, known: &mut BTreeMap<ServicePortRef, usize>) -> usize {
-        let next = known.len();
-        *known.entry(self).or_insert(next)
+    /// Returns the backend's index, assigning the next one if it is new. Rules that reference the same backend share an
+    /// index.
+    pub(super) fn backend_index(self, indices: &mut BTreeMap<ServicePortRef, usize>) -> usize {
+        let next = indices.len();
+        *indices.entry(self).or_insert(next)
     }
 
-    fn is(&self, port: &Port) -> bool {
-        let is_named = match &self.port {
+    fn matches(&self, port: &Port) -> bool {
+        let port_matches = match &self.port {
             PortRef::Name(name) => port.name == *name,
             PortRef::Number(number) => port.number == *number,
         };
-        is_named && port.transport == self.transport
+        port_matches && port.transport == self.transport
     }
 }
 
-/// A Service, as far as it matters.
+/// The fields of a Service that routing needs.
 pub(super) struct Service {
     ports: Vec<Port>,
-    /// The host that it leads to, if that is out of the cluster.
-    pub(super) outside: Option<String>,
-    /// Its cluster addresses.
+    /// The host of an ExternalName Service.
+    pub(super) external: Option<String>,
+    /// The cluster IPs.
     pub(super) addresses: Vec<IpAddr>,
-    /// Other namespaces whose Ingresses may lead to it.
-    pub(super) allows: Namespaces,
+    /// Other namespaces whose Ingresses may route to this Service.
+    pub(super) allowed_namespaces: Namespaces,
 }
 
 struct Port {
     name: String,
     number: i32,
-    /// Of the host outside.
+    /// The port on the external host.
     target: i32,
     transport: Transport,
     is_h2c: bool,
@@ -145,37 +145,37 @@ impl Service {
                 is_h2c: port.app_protocol.as_deref() == Some(H2C),
             })
         };
-        let is_outside = spec.type_.as_deref() == Some("ExternalName");
+        let is_external = spec.type_.as_deref() == Some("ExternalName");
         let addresses = spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip);
         Service {
             addresses: addresses.filter_map(|address| address.parse().ok()).collect(),
-            allows: Namespaces::from_annotation(&meta.annotations, ALLOW_FROM),
+            allowed_namespaces: Namespaces::from_annotation(&meta.annotations, ALLOW_FROM),
             ports: spec.ports.iter().flatten().filter_map(port).collect(),
-            outside: is_outside.then(|| spec.external_name.clone().unwrap_or_default()),
+            external: is_external.then(|| spec.external_name.clone().unwrap_or_default()),
         }
     }
 }
 
-/// An EndpointSlice, as far as it matters.
+/// The fields of an EndpointSlice that routing needs.
 pub(super) struct Slice {
     service: Name,
     ports: Vec<(String, Transport, u16)>,
-    /// Of the endpoints that are ready. One that is ending is not.
+    /// Addresses of ready endpoints. Terminating endpoints are not ready.
     ready: Vec<IpAddr>,
-    /// Of those that are ending, and answer until then.
-    leaving: Vec<IpAddr>,
-    /// Its addresses are somebody's word, not those of selected pods.
-    is_hand_written: bool,
+    /// Addresses of endpoints that are terminating but still serving.
+    terminating: Vec<IpAddr>,
+    /// Whether the slice is not managed by the EndpointSlice controller, so its addresses are arbitrary.
+    is_unmanaged: bool,
 }
 
 impl Slice {
-    pub(super) fn new(meta: &Meta, slice: &SliceFacts) -> Slice {
+    pub(super) fn new(meta: &Meta, slice: &SliceInfo) -> Slice {
         let port = |port: &EndpointPort| {
             let number = port.port.and_then(|number| u16::try_from(number).ok()).filter(|number| *number > 0);
             Some((port.name.clone().unwrap_or_default(), Transport::of(port.protocol.as_deref())?, number?))
         };
-        let addresses = |is_meant: fn(&EndpointFacts<'_>) -> bool| -> Vec<IpAddr> {
-            slice.endpoints().filter(is_meant).filter_map(|endpoint| endpoint.address.parse().ok()).collect()
+        let addresses = |predicate: fn(&EndpointInfo<'_>) -> bool| -> Vec<IpAddr> {
+            slice.endpoints().filter(predicate).filter_map(|endpoint| endpoint.address.parse().ok()).collect()
         };
         Slice {
             service: Name::new(
@@ -184,137 +184,147 @@ impl Slice {
             ),
             ports: slice.ports.iter().filter_map(port).collect(),
             ready: addresses(|endpoint| endpoint.is_ready),
-            leaving: addresses(|endpoint| endpoint.is_leaving),
-            is_hand_written: meta.labels.get(MANAGED_BY.0).is_none_or(|manager| manager != MANAGED_BY.1),
+            terminating: addresses(|endpoint| endpoint.is_leaving),
+            is_unmanaged: meta.labels.get(MANAGED_BY.0).is_none_or(|manager| manager != MANAGED_BY.1),
         }
     }
 
-    /// These of its addresses, at a port.
-    fn endpoints<'a>(&'a self, addresses: &'a [IpAddr], of: &'a Port) -> impl Iterator<Item = SocketAddr> + 'a {
-        let ports =
-            self.ports.iter().filter(move |(name, transport, _)| (name, transport) == (&of.name, &of.transport));
+    /// Combines `addresses` with the slice's port numbers for a Service port.
+    fn endpoints<'a>(
+        &'a self,
+        addresses: &'a [IpAddr],
+        service_port: &'a Port,
+    ) -> impl Iterator<Item = SocketAddr> + 'a {
+        let ports = self
+            .ports
+            .iter()
+            .filter(move |(name, transport, _)| (name, transport) == (&service_port.name, &service_port.transport));
         ports.flat_map(move |(.., port)| addresses.iter().map(move |address| SocketAddr::new(*address, *port)))
     }
 }
 
-/// EndpointSlices by the Services that they are of: who looks for the pods of one sees no others.
+/// EndpointSlices indexed by Service, so that a lookup does not scan those of other Services.
 #[derive(Default)]
 pub(super) struct Slices {
-    of_services: BTreeMap<Name, BTreeMap<Name, Slice>>,
-    /// Which Service each is of.
+    by_service: BTreeMap<Name, BTreeMap<Name, Slice>>,
+    /// The Service of each slice.
     services: BTreeMap<Name, Name>,
 }
 
 impl Slices {
-    /// Gives the Services whose pods may have changed.
+    /// Adds or replaces a slice. Returns the Services whose endpoints may have changed.
     pub(super) fn set(&mut self, name: &Name, slice: Slice) -> impl Iterator<Item = Name> + use<> {
         let (before, service) = (self.remove(name), slice.service.clone());
         self.services.insert(name.clone(), service.clone());
-        self.of_services.entry(service.clone()).or_default().insert(name.clone(), slice);
+        self.by_service.entry(service.clone()).or_default().insert(name.clone(), slice);
         before.into_iter().chain([service])
     }
 
-    /// Gives the Service that it was of.
+    /// Removes a slice and returns its Service.
     pub(super) fn remove(&mut self, name: &Name) -> Option<Name> {
         let service = self.services.remove(name)?;
-        if let Some(slices) = self.of_services.get_mut(&service) {
+        if let Some(slices) = self.by_service.get_mut(&service) {
             slices.remove(name);
             if slices.is_empty() {
-                self.of_services.remove(&service);
+                self.by_service.remove(&service);
             }
         }
         Some(service)
     }
 
-    pub(super) fn has_hand_written(&self, service: &Name) -> bool {
-        self.of(service).any(|slice| slice.is_hand_written)
+    pub(super) fn has_unmanaged(&self, service: &Name) -> bool {
+        self.for_service(service).any(|slice| slice.is_unmanaged)
     }
 
-    /// The addresses of the pods that a Service selects and that take requests.
+    /// Returns the addresses of the serving pods that a Service selects.
     pub(super) fn pod_addresses(&self, service: &Name) -> impl Iterator<Item = IpAddr> {
-        let selected = self.of(service).filter(|slice| !slice.is_hand_written);
-        selected.flat_map(|slice| slice.ready.iter().chain(&slice.leaving)).copied()
+        let selected = self.for_service(service).filter(|slice| !slice.is_unmanaged);
+        selected.flat_map(|slice| slice.ready.iter().chain(&slice.terminating)).copied()
     }
 
-    fn of(&self, service: &Name) -> impl Iterator<Item = &Slice> {
-        self.of_services.get(service).into_iter().flat_map(BTreeMap::values)
+    fn for_service(&self, service: &Name) -> impl Iterator<Item = &Slice> {
+        self.by_service.get(service).into_iter().flat_map(BTreeMap::values)
     }
 }
 
-/// Whether rules name a port of this Service.
-pub(super) fn is_wanted(wanted: &BTreeMap<ServicePortRef, usize>, service: &Name) -> bool {
-    // No port is called so: it comes before all of them.
+/// Whether any rule references a port of this Service.
+pub(super) fn is_referenced(referenced: &BTreeMap<ServicePortRef, usize>, service: &Name) -> bool {
+    // The empty name sorts before all real ports.
     let port = PortRef::Name(String::new());
     let first = ServicePortRef { service: service.clone(), port, transport: Transport::Tcp, protocol: None };
-    wanted.range(first..).next().is_some_and(|(one, _)| one.service == *service)
+    referenced.range(first..).next().is_some_and(|(port_ref, _)| port_ref.service == *service)
 }
 
-/// Who stands behind what rules name, in the order of the numbers, and why it is nobody where the Service is to blame. Some rules may lead
-/// out of the cluster.
+/// Resolves all referenced ports to backends, in index order, each with an error message if its Service is missing or
+/// invalid. `allows_external` allows ExternalName Services.
 pub(super) fn find(
-    wanted: &BTreeMap<ServicePortRef, usize>,
+    referenced: &BTreeMap<ServicePortRef, usize>,
     services: &BTreeMap<Name, Service>,
     slices: &Slices,
-    may_lead_out: bool,
+    allows_external: bool,
 ) -> Vec<(Backend, Option<String>)> {
-    let mut wanted: Vec<(&ServicePortRef, &usize)> = wanted.iter().collect();
-    wanted.sort_by_key(|(_, number)| **number);
-    let find = |one: &ServicePortRef| match port(one, services) {
-        Ok(PortTarget::Outside(..)) if !may_lead_out => {
-            (Backend::default(), Some(format!("Service {} leads out of the cluster", one.service)))
+    let mut referenced: Vec<(&ServicePortRef, &usize)> = referenced.iter().collect();
+    referenced.sort_by_key(|(_, number)| **number);
+    let find = |port_ref: &ServicePortRef| match port(port_ref, services) {
+        Ok(PortTarget::External(..)) if !allows_external => {
+            (Backend::default(), Some(format!("Service {} points outside the cluster", port_ref.service)))
         }
-        Ok(PortTarget::Outside(host, port)) => {
-            let protocol = one.protocol.unwrap_or_default();
+        Ok(PortTarget::External(host, port)) => {
+            let protocol = port_ref.protocol.unwrap_or_default();
             (Backend { protocol, endpoints: Vec::new(), outside: Some((host, port)) }, None)
         }
-        Ok(PortTarget::Inside(port)) => {
-            let ready = slices.of(&one.service).flat_map(|slice| slice.endpoints(&slice.ready, port));
+        Ok(PortTarget::Cluster(port)) => {
+            let ready = slices.for_service(&port_ref.service).flat_map(|slice| slice.endpoints(&slice.ready, port));
             let mut endpoints: Vec<SocketAddr> = ready.collect();
             if endpoints.is_empty() {
-                endpoints.extend(slices.of(&one.service).flat_map(|slice| slice.endpoints(&slice.leaving, port)));
+                endpoints.extend(
+                    slices.for_service(&port_ref.service).flat_map(|slice| slice.endpoints(&slice.terminating, port)),
+                );
             }
             endpoints.sort_unstable();
             endpoints.dedup();
-            // A pod of both families is in a slice of each: one way to it is enough, and IPv4 is always there.
+            // A dual-stack pod appears in one slice per IP family. One address is enough, and IPv4 is always available.
             if endpoints.first().is_some_and(SocketAddr::is_ipv4) {
                 endpoints.retain(SocketAddr::is_ipv4);
             }
-            let told = if port.is_h2c { Protocol::H2c } else { Protocol::Http };
-            (Backend { protocol: one.protocol.unwrap_or(told), endpoints, outside: None }, None)
+            let default_protocol = if port.is_h2c { Protocol::H2c } else { Protocol::Http };
+            (Backend { protocol: port_ref.protocol.unwrap_or(default_protocol), endpoints, outside: None }, None)
         }
         Err(problem) => (Backend::default(), Some(problem)),
     };
-    wanted.into_iter().map(|(one, _)| find(one)).collect()
+    referenced.into_iter().map(|(port_ref, _)| find(port_ref)).collect()
 }
 
-/// Where a port of a Service leads.
+/// The target of a Service port.
 enum PortTarget<'a> {
-    Inside(&'a Port),
-    Outside(String, u16),
+    Cluster(&'a Port),
+    External(String, u16),
 }
 
-fn port<'a>(wanted: &ServicePortRef, services: &'a BTreeMap<Name, Service>) -> Result<PortTarget<'a>, String> {
-    let name = &wanted.service;
-    let service = services.get(name).ok_or_else(|| format!("there is no Service {name}"))?;
-    let port = service.ports.iter().find(|port| wanted.is(port));
-    let Some(host) = &service.outside else {
-        let missing = || format!("Service {name} has no {} port {}", wanted.transport.name(), wanted.port);
-        return port.map(PortTarget::Inside).ok_or_else(missing);
+fn port<'a>(referenced: &ServicePortRef, services: &'a BTreeMap<Name, Service>) -> Result<PortTarget<'a>, String> {
+    let name = &referenced.service;
+    let service = services.get(name).ok_or_else(|| format!("Service {name} not found"))?;
+    let port = service.ports.iter().find(|port| referenced.matches(port));
+    let Some(host) = &service.external else {
+        let missing = || format!("Service {name} has no {} port {}", referenced.transport.name(), referenced.port);
+        return port.map(PortTarget::Cluster).ok_or_else(missing);
     };
     let host = host.trim_end_matches('.');
-    // The proxy itself is at these.
-    let is_own = host.eq_ignore_ascii_case("localhost")
+    // These would point back at the proxy.
+    let is_loopback = host.eq_ignore_ascii_case("localhost")
         || host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback());
-    if host.is_empty() || is_own {
-        return Err(format!("Service {name} is of type ExternalName and names no host that an Ingress may lead to"));
+    if host.is_empty() || is_loopback {
+        return Err(format!(
+            "Service {name} is of type ExternalName and its host is empty or not allowed for an Ingress"
+        ));
     }
-    // Such a Service need not say its ports.
-    let number = match (&wanted.port, port) {
+    // An ExternalName Service does not have to list its ports.
+    let number = match (&referenced.port, port) {
         (_, Some(port)) => Some(port.target),
         (PortRef::Number(number), None) if service.ports.is_empty() => Some(*number),
         _ => None,
     };
     let number = number.and_then(|number| u16::try_from(number).ok()).filter(|number| *number > 0);
-    let number = number.ok_or_else(|| format!("Service {name} has no port {}", wanted.port))?;
-    Ok(PortTarget::Outside(host.to_owned(), number))
+    let number = number.ok_or_else(|| format!("Service {name} has no port {}", referenced.port))?;
+    Ok(PortTarget::External(host.to_owned(), number))
 }

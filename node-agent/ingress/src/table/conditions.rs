@@ -1,17 +1,17 @@
-//! What a route wants of a request beside its host and path.
+//! The match conditions of a route other than host and path.
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method};
 use regex::bytes::Regex;
-use xebec_api::gateway::rule::pattern;
-use xebec_api::gateway::spec::{Match, ValueMatch};
+use xebec_gateway::rule::pattern;
+use xebec_gateway::spec::{Match, ValueMatch};
 
 use super::request_path::unescaped;
 
-/// All of these must hold.
+/// Conditions that must all hold.
 #[derive(Debug, Default)]
 pub(super) struct Conditions {
-    /// It is a call by gRPC.
+    /// Whether the request must be a gRPC call.
     is_grpc: bool,
     method: Option<Method>,
     headers: Vec<(HeaderName, ValueMatcher)>,
@@ -22,22 +22,22 @@ pub(super) struct Conditions {
 enum ValueMatcher {
     Value(Vec<u8>),
     Pattern(Regex),
-    /// Not understood, so it fits any value. Its rule is refused.
+    /// An unsupported match, which matches any value. Its rule is rejected.
     Any,
 }
 
 impl ValueMatcher {
-    fn new(one: &ValueMatch) -> ValueMatcher {
-        match one.of.as_str() {
-            "" | "Exact" => ValueMatcher::Value(one.value.clone().into_bytes()),
-            "RegularExpression" => pattern(&one.value).map_or(ValueMatcher::Any, ValueMatcher::Pattern),
+    fn new(spec: &ValueMatch) -> ValueMatcher {
+        match spec.of.as_str() {
+            "" | "Exact" => ValueMatcher::Value(spec.value.clone().into_bytes()),
+            "RegularExpression" => pattern(&spec.value).map_or(ValueMatcher::Any, ValueMatcher::Pattern),
             _ => ValueMatcher::Any,
         }
     }
 
-    fn is(&self, value: &[u8]) -> bool {
+    fn matches(&self, value: &[u8]) -> bool {
         match self {
-            ValueMatcher::Value(wanted) => wanted == value,
+            ValueMatcher::Value(matcher) => matcher == value,
             ValueMatcher::Pattern(regex) => regex.is_match(value),
             ValueMatcher::Any => true,
         }
@@ -45,52 +45,52 @@ impl ValueMatcher {
 }
 
 impl Conditions {
-    /// None: it names a header or method that no request can have.
-    pub(super) fn new(one: &Match, is_grpc: bool) -> Option<Conditions> {
+    /// Returns `None` if a header name or the method is invalid, so that no request can match.
+    pub(super) fn new(spec: &Match, is_grpc: bool) -> Option<Conditions> {
         let mut headers: Vec<(HeaderName, ValueMatcher)> = Vec::new();
-        for header in &one.headers {
+        for header in &spec.headers {
             let name = HeaderName::from_bytes(header.name.as_bytes()).ok()?;
-            // Of two with a name, the first counts.
+            // If a name occurs twice, the first entry wins.
             if headers.iter().all(|(other, _)| *other != name) {
                 headers.push((name, ValueMatcher::new(header)));
             }
         }
         let mut parameters: Vec<(Vec<u8>, ValueMatcher)> = Vec::new();
-        for parameter in &one.query_params {
+        for parameter in &spec.query_params {
             if parameters.iter().all(|(other, _)| other != parameter.name.as_bytes()) {
                 parameters.push((parameter.name.clone().into_bytes(), ValueMatcher::new(parameter)));
             }
         }
-        let method = if one.method.is_empty() { None } else { Some(Method::from_bytes(one.method.as_bytes()).ok()?) };
+        let method = if spec.method.is_empty() { None } else { Some(Method::from_bytes(spec.method.as_bytes()).ok()?) };
         Some(Conditions { is_grpc, method, headers, parameters })
     }
 
-    /// The more of these there are, the earlier a rule comes.
-    pub(super) fn weight(&self) -> (bool, usize, usize) {
+    /// Returns the precedence key: rules with more conditions are tried first.
+    pub(super) fn precedence(&self) -> (bool, usize, usize) {
         (self.method.is_some(), self.headers.len(), self.parameters.len())
     }
 
-    pub(super) fn fit(&self, request: &Parts) -> bool {
-        let has_header = |(name, wanted): &(HeaderName, ValueMatcher)| {
+    pub(super) fn matches(&self, request: &Parts) -> bool {
+        let has_header = |(name, matcher): &(HeaderName, ValueMatcher)| {
             let values: Vec<&[u8]> = request.headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
-            !values.is_empty() && wanted.is(&values.join(&b","[..]))
+            !values.is_empty() && matcher.matches(&values.join(&b","[..]))
         };
         (!self.is_grpc || is_grpc(request))
             && self.method.as_ref().is_none_or(|method| *method == request.method)
             && self.headers.iter().all(has_header)
-            && (self.parameters.is_empty() || self.fit_query(request.uri.query().unwrap_or_default()))
+            && (self.parameters.is_empty() || self.matches_query(request.uri.query().unwrap_or_default()))
     }
 
-    fn fit_query(&self, query: &str) -> bool {
+    fn matches_query(&self, query: &str) -> bool {
         let read = |text: &str| unescaped(text.replace('+', " ").as_bytes());
         let pair = |pair: &str| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             Some((read(name)?, read(value)?))
         };
         let pairs: Vec<(Vec<u8>, Vec<u8>)> = query.split('&').filter_map(pair).collect();
-        self.parameters.iter().all(|(name, wanted)| {
+        self.parameters.iter().all(|(name, matcher)| {
             let found = pairs.iter().find(|(other, _)| other == name);
-            found.is_some_and(|(_, value)| wanted.is(value))
+            found.is_some_and(|(_, value)| matcher.matches(value))
         })
     }
 }
@@ -107,12 +107,12 @@ mod tests {
 
     use super::*;
 
-    fn check(wanted: Value, fitting: &[Request<()>], others: &[Request<()>]) {
-        let one: Match = serde_json::from_value(wanted).unwrap();
-        let conditions = Conditions::new(&one, false).unwrap();
-        let fits = |request: &Request<()>| conditions.fit(&request.clone().into_parts().0);
-        for (requests, expected) in [(fitting, true), (others, false)] {
-            requests.iter().for_each(|request| assert_eq!(fits(request), expected, "{request:?}"));
+    fn check(matcher: Value, matching: &[Request<()>], others: &[Request<()>]) {
+        let spec: Match = serde_json::from_value(matcher).unwrap();
+        let conditions = Conditions::new(&spec, false).unwrap();
+        let is_match = |request: &Request<()>| conditions.matches(&request.clone().into_parts().0);
+        for (requests, expected) in [(matching, true), (others, false)] {
+            requests.iter().for_each(|request| assert_eq!(is_match(request), expected, "{request:?}"));
         }
     }
 
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_compared_whole_and_all_of_them() {
+    fn all_headers_must_match_in_full() {
         check(
             json!({"headers": [
                 {"name": "Version", "value": "2"}, {"name": "version", "value": "3"},
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_read_before_they_are_compared() {
+    fn query_parameters_are_decoded_before_matching() {
         check(
             json!({"queryParams": [{"name": "animal", "value": "blue whale"}]}),
             &[get("/?animal=blue+whale", &[]), get("/?a=b&%61nimal=blue%20whale&animal=cat", &[])],
@@ -146,11 +146,11 @@ mod tests {
     }
 
     #[test]
-    fn a_method_is_one_of_http_or_grpc() {
+    fn http_method_and_grpc_content_type_are_matched() {
         let post = Request::post("/").body(()).unwrap();
         check(json!({"method": "POST"}), &[post], &[get("/", &[])]);
-        let calls = Conditions::new(&Match::default(), true).unwrap();
-        let fits = |kind: &str| calls.fit(&get("/", &[("content-type", kind)]).into_parts().0);
-        assert_eq!(["application/grpc+proto", "application/json"].map(fits), [true, false]);
+        let grpc_conditions = Conditions::new(&Match::default(), true).unwrap();
+        let is_match = |kind: &str| grpc_conditions.matches(&get("/", &[("content-type", kind)]).into_parts().0);
+        assert_eq!(["application/grpc+proto", "application/json"].map(is_match), [true, false]);
     }
 }

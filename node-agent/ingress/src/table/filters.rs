@@ -1,96 +1,93 @@
-//! What a route changes on the way between a client and a pod.
+//! Route filters, which modify requests and responses.
 
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use xebec_api::gateway::spec::{Cors, Filter, HeaderChanges, PathChange, Redirect};
+use xebec_gateway::spec::{Cors, HeaderChanges, PathChange, Redirect, RouteFilter};
 
 use super::paths::Matched;
 use super::request_path::escaped;
 
-/// All that is changed, and who else hears of a request.
+/// The combined filters of a rule, including request mirrors.
 #[derive(Clone, Debug, Default)]
 pub struct Filters {
-    /// Headers for the pod.
+    /// Changes to the request headers.
     pub request: Vec<HeaderChange>,
-    /// Headers for the client.
+    /// Changes to the response headers.
     pub response: Vec<HeaderChange>,
-    /// The host that the pod is asked for.
+    /// Replaces the host sent to the pod.
     pub host: Option<String>,
-    /// Where the client is sent instead.
+    /// Redirects the client instead of forwarding the request.
     pub redirect: Option<Redirect>,
-    /// Which other sites' pages may ask.
     pub cors: Option<CorsPolicy>,
     pub(super) path: Option<PathChange>,
     pub(super) mirrors: Vec<Mirror>,
 }
 
-/// Which other sites' pages may ask.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CorsPolicy {
-    /// The sites, and what they may ask for.
+    /// The allowed origins, methods and headers.
     pub cors: Cors,
-    /// A wildcard stands for one label of their hosts, and not for any number.
+    /// Whether a wildcard in an origin matches exactly one label rather than any number.
     pub is_by_label: bool,
 }
 
-/// A change of one header.
+/// A change to one header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HeaderChange {
-    /// In place of what is there.
+    /// Replaces existing values.
     Set(HeaderName, HeaderValue),
-    /// Beside what is there.
+    /// Appends to existing values.
     Add(HeaderName, HeaderValue),
-    /// Away with it.
     Remove(HeaderName),
 }
 
-/// Who gets copies of a part of the requests.
+/// A backend that gets copies of a fraction of the requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mirror {
-    /// The number of the backend.
+    /// The backend's index.
     pub(super) backend: usize,
-    /// So many
-    pub(super) portion: u32,
-    /// of so many.
-    pub(super) whole: u32,
+    /// Numerator of the fraction.
+    pub(super) numerator: u32,
+    /// Denominator of the fraction.
+    pub(super) denominator: u32,
 }
 
 impl Filters {
-    /// These in addition. Of what there can be one of, the later has it.
+    /// Returns `base` extended by `extra_filters`. For settings that can occur only once, the later filter wins.
     pub(super) fn with(
         base: Option<&Arc<Filters>>,
-        more: &[Filter],
-        mut mirror: impl FnMut(&Filter) -> Option<Mirror>,
+        extra_filters: &[RouteFilter],
+        mut mirror: impl FnMut(&RouteFilter) -> Option<Mirror>,
     ) -> Option<Arc<Filters>> {
-        if more.is_empty() {
+        if extra_filters.is_empty() {
             return base.cloned();
         }
         let mut filters = base.map(|base| (**base).clone()).unwrap_or_default();
-        more.iter().for_each(|one| filters.add(one, &mut mirror));
+        extra_filters.iter().for_each(|filter| filters.add(filter, &mut mirror));
         Some(Arc::new(filters))
     }
 
-    fn add(&mut self, one: &Filter, mirror: &mut impl FnMut(&Filter) -> Option<Mirror>) {
-        match one.of.as_str() {
-            "RequestHeaderModifier" => self.request.extend(changes(&one.request_header_modifier)),
-            "ResponseHeaderModifier" => self.response.extend(changes(&one.response_header_modifier)),
-            "RequestMirror" => self.mirrors.extend(mirror(one)),
-            "CORS" => self.cors = Some(CorsPolicy { cors: one.cors.clone(), is_by_label: false }),
+    fn add(&mut self, filter: &RouteFilter, mirror: &mut impl FnMut(&RouteFilter) -> Option<Mirror>) {
+        match filter.of.as_str() {
+            "RequestHeaderModifier" => self.request.extend(changes(&filter.request_header_modifier)),
+            "ResponseHeaderModifier" => self.response.extend(changes(&filter.response_header_modifier)),
+            "RequestMirror" => self.mirrors.extend(mirror(filter)),
+            "CORS" => self.cors = Some(CorsPolicy { cors: filter.cors.clone(), is_by_label: false }),
             "URLRewrite" => {
-                self.host = one.url_rewrite.hostname.clone().or(self.host.take());
-                self.path = one.url_rewrite.path.clone().or(self.path.take());
+                self.host = filter.url_rewrite.hostname.clone().or(self.host.take());
+                self.path = filter.url_rewrite.path.clone().or(self.path.take());
             }
             "RequestRedirect" => {
-                self.path = one.request_redirect.path.clone();
-                self.redirect = Some(one.request_redirect.clone());
+                self.path = filter.request_redirect.path.clone();
+                self.redirect = Some(filter.request_redirect.clone());
             }
-            // A rule with others is refused.
+            // A rule with any other filter is rejected.
             _ => {}
         }
     }
 
-    /// The path to ask for, or to send the client to, in place of the request's.
+    /// Returns the rewritten path for the pod or the redirect, if any.
     pub(super) fn path(&self, path: &[u8], matched: Matched<'_>) -> Option<String> {
         let change = self.path.as_ref()?;
         let new = match matched {
@@ -99,7 +96,7 @@ impl Filters {
                 let start = change.replace_prefix_match.trim_end_matches('/');
                 format!("{start}{}", escaped(path.get(length..).unwrap_or_default()))
             }
-            // Rules that replace a prefix match by prefixes.
+            // Prefix replacement requires a prefix match.
             Matched::Exact | Matched::Pattern(_) => return None,
         };
         Some(if new.starts_with('/') { new } else { format!("/{new}") })
@@ -109,12 +106,18 @@ impl Filters {
 fn changes(changes: &HeaderChanges) -> impl Iterator<Item = HeaderChange> {
     let name = |name: &str| HeaderName::from_bytes(name.as_bytes()).ok();
     let value = |value: &str| HeaderValue::from_bytes(value.as_bytes()).ok();
-    let set = changes.set.iter().filter_map(move |one| Some(HeaderChange::Set(name(&one.name)?, value(&one.value)?)));
-    let add = changes.add.iter().filter_map(move |one| Some(HeaderChange::Add(name(&one.name)?, value(&one.value)?)));
-    set.chain(add).chain(changes.remove.iter().filter_map(move |one| Some(HeaderChange::Remove(name(one)?))))
+    let set = changes
+        .set
+        .iter()
+        .filter_map(move |header| Some(HeaderChange::Set(name(&header.name)?, value(&header.value)?)));
+    let add = changes
+        .add
+        .iter()
+        .filter_map(move |header| Some(HeaderChange::Add(name(&header.name)?, value(&header.value)?)));
+    set.chain(add).chain(changes.remove.iter().filter_map(move |header| Some(HeaderChange::Remove(name(header)?))))
 }
 
-/// Changes headers in this order.
+/// Applies the changes in order.
 pub fn change_headers(headers: &mut HeaderMap, changes: &[HeaderChange]) {
     for change in changes {
         match change {
@@ -138,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_is_replaced_by_whole_parts() {
+    fn prefix_is_replaced_on_segment_boundaries() {
         let check = |prefix: &str, replacement: &str, path: &str, expected: &str| {
             let change = PathChange {
                 of: "ReplacePrefixMatch".to_owned(),
@@ -148,7 +151,7 @@ mod tests {
             let filters = Filters { path: Some(change), ..Filters::default() };
             let length = prefix.trim_end_matches('/').len();
             let new = filters.path(path.as_bytes(), Matched::Prefix(length));
-            assert_eq!(new.as_deref(), Some(expected), "{path}: {prefix} by {replacement}");
+            assert_eq!(new.as_deref(), Some(expected), "{path}: replacing {prefix} with {replacement}");
         };
         for prefix in ["/foo", "/foo/"] {
             check(prefix, "/xyz", "/foo/bar", "/xyz/bar");
@@ -164,7 +167,7 @@ mod tests {
 
     #[test]
     fn headers_are_set_added_and_removed() {
-        let filter: Filter = serde_json::from_value(json!({
+        let filter: RouteFilter = serde_json::from_value(json!({
             "type": "RequestHeaderModifier",
             "requestHeaderModifier": {
                 "set": [{"name": "X-Set", "value": "new"}], "add": [{"name": "X-Add", "value": "2"}], "remove": ["X-Gone"],
@@ -177,9 +180,10 @@ mod tests {
             headers.insert(name, HeaderValue::from_static(value));
         }
         change_headers(&mut headers, &filters.request);
-        let all = |name: &str| headers.get_all(name).iter().map(|value| value.to_str().unwrap()).collect::<Vec<_>>();
+        let values_of =
+            |name: &str| headers.get_all(name).iter().map(|value| value.to_str().unwrap()).collect::<Vec<_>>();
         assert_eq!(
-            [all("x-set"), all("x-add"), all("x-gone"), all("x-other")],
+            [values_of("x-set"), values_of("x-add"), values_of("x-gone"), values_of("x-other")],
             [vec!["new"], vec!["1", "2"], vec![], vec!["1"]]
         );
     }

@@ -1,18 +1,18 @@
-//! Applies the ownership of hosts ([`xebec_api::hosts`]) to the table, and reports conflicts on both objects.
+//! Applies host ownership ([`xebec_gateway::hosts`]) to the routing table, and reports conflicts on both objects involved.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use xebec_api::hosts::{Claimant, ClaimantKind, Claims, HostOwner, NAMESPACE, Owners, Record, SHARE_WITH};
-use xebec_api::security_settings::Protection;
+use xebec_gateway::hosts::{Claimant, ClaimantKind, Claims, HostOwner, NAMESPACE, OwnerRecord, Owners, SHARE_WITH};
+use xebec_model::settings::security_settings::Protection;
 
 use super::gateways::GatewayObjects;
 use super::problem::Problem;
-use super::route::{Kind, Owner};
+use super::route::{Owner, OwnerKind};
 use super::routes::Ingress;
-use super::world::Name;
+use super::state::Name;
 
-/// Who may serve which host. Where ownership is not enforced, everybody may serve all.
+/// Determines which namespaces may serve a host. If ownership is not enforced, every namespace may serve every host.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct HostAccess(Option<Arc<Owners>>);
 
@@ -25,21 +25,22 @@ impl HostAccess {
         self.0.as_ref()?.of(host)
     }
 
-    /// Whether an Ingress or Gateway of this namespace may name the host.
+    /// Whether an Ingress or Gateway in this namespace may use the host.
     pub(super) fn permits(&self, host: &str, namespace: &str) -> bool {
         self.owner(host).is_none_or(|owner| owner.permits(namespace))
     }
 
-    /// Whether its wildcards and defaults apply to the host. Those of `kube-system` are the administrator's, and apply to all.
+    /// Whether the namespace's wildcards and defaults apply to the host. Those in `kube-system` belong to the
+    /// administrator and apply to all hosts.
     pub(super) fn permits_default(&self, host: &str, namespace: &str) -> bool {
         namespace == NAMESPACE || self.permits(host, namespace)
     }
 }
 
-/// The owners of all hosts at one moment.
+/// A snapshot of the owners of all hosts.
 pub(super) struct Ownership {
     pub(super) access: HostAccess,
-    /// For the object that names a foreign host, and for the owner's.
+    /// Pairs of problems: one for the object that uses another namespace's host, and one for the owning object.
     conflicts: Vec<[Problem; 2]>,
 }
 
@@ -47,21 +48,24 @@ impl Ownership {
     pub(super) fn new<'a>(
         ingresses: impl Iterator<Item = &'a Ingress>,
         gateways: &'a GatewayObjects,
-        record: &Record,
+        record: &OwnerRecord,
         is_enforced: bool,
     ) -> Ownership {
         let mut claims = Claims::default();
         ingresses.for_each(|ingress| claims.add_ingress(&ingress.claimant, &ingress.hosts));
         gateways.add_claims(&mut claims);
-        let (owners, mut conflicts) = claims.decide(record);
-        // One report for each pair of objects, however many hosts they share.
+        let (owners, mut conflicts) = claims.resolve(record);
+        // Report each pair of objects once, however many hosts they share.
         let mut pairs = BTreeSet::new();
         conflicts.retain(|conflict| pairs.insert((conflict.refused.to_string(), conflict.owner.to_string())));
-        let conflicts = conflicts.iter().map(|one| problems(&one.host, one.refused, &one.owner, is_enforced)).collect();
+        let conflicts = conflicts
+            .iter()
+            .map(|conflict| problems(&conflict.host, conflict.refused, &conflict.owner, is_enforced))
+            .collect();
         Ownership { access: HostAccess(is_enforced.then(|| Arc::new(owners))), conflicts }
     }
 
-    /// The conflicts of objects that this proxy serves.
+    /// Returns the conflicts of objects that this proxy serves.
     pub(super) fn problems(&self, is_served: impl Fn(&Owner) -> bool) -> impl Iterator<Item = Problem> {
         self.conflicts.iter().filter(move |[refused, _]| is_served(&refused.owner)).flatten().cloned()
     }
@@ -74,18 +78,27 @@ fn problems(host: &str, refused: &Claimant, owner: &Claimant, is_enforced: bool)
         format!("it can take that host's requests; {}", Protection::IngressHosts.hint())
     };
     let share = format!("the annotation {SHARE_WITH}: {}", refused.namespace);
-    let taken = format!("{host} belongs to namespace {}, which can share it by {share}", owner.namespace);
+    let conflict_message = format!("{host} belongs to namespace {}, which can share it with {share}", owner.namespace);
     [
-        problem(refused, "HostTaken", format!("{taken}. This object names it, and {effect}")),
-        problem(owner, "HostContested", format!("{refused} names {host} too, and {effect}. To share it, add {share}")),
+        problem(refused, "HostTaken", format!("{conflict_message}. This object uses the host, and {effect}")),
+        problem(
+            owner,
+            "HostContested",
+            format!("{refused} also uses {host}, and {effect}. To share the host, add {share}"),
+        ),
     ]
 }
 
-fn problem(on: &Claimant, reason: &'static str, message: String) -> Problem {
-    let kind = match on.kind {
-        ClaimantKind::Gateway => Kind::Gateway,
-        ClaimantKind::Ingress => Kind::Ingress,
-        ClaimantKind::Route(kind) => Kind::Route(kind),
+fn problem(claimant: &Claimant, reason: &'static str, message: String) -> Problem {
+    let kind = match claimant.kind {
+        ClaimantKind::Gateway => OwnerKind::Gateway,
+        ClaimantKind::Ingress => OwnerKind::Ingress,
+        ClaimantKind::Route(kind) => OwnerKind::Route(kind),
     };
-    Problem { owner: Owner { kind, name: Name::new(&on.namespace, &on.name) }, uid: on.uid.clone(), reason, message }
+    Problem {
+        owner: Owner { kind, name: Name::new(&claimant.namespace, &claimant.name) },
+        uid: claimant.uid.clone(),
+        reason,
+        message,
+    }
 }

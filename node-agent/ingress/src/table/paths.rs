@@ -1,26 +1,27 @@
-//! The paths of one host, and the rules that stand at each.
+//! Path matching for one host.
 //!
-//! An exact path is the first to be looked for, then the longest prefix. Patterns stand among the prefixes by the length of their text, as in
-//! ingress-nginx. A rule of an Ingress fits every request for its path; one of a route may want more, and then the next one is looked at.
+//! Exact paths are tried first, then prefixes from longest to shortest. Patterns are ordered among the prefixes by the
+//! length of their text, as in ingress-nginx. An Ingress rule matches every request for its path; a Gateway API rule
+//! may have further conditions, and if they fail the next rule is tried.
 
 use std::collections::BTreeMap;
 
 use regex::bytes::{Regex, RegexBuilder};
 
-/// Of one pattern when it is compiled. Those of people take a few hundred bytes.
-const LARGEST_PATTERN: usize = 256 * 1024;
-/// What makes a text a pattern, beside the dot, which file names have.
-const SIGNS: [char; 13] = ['(', ')', '[', ']', '{', '}', '|', '*', '+', '?', '^', '$', '\\'];
+/// Maximum size of a compiled pattern, in bytes. Typical patterns need a few hundred.
+const MAX_PATTERN_SIZE: usize = 256 * 1024;
+/// Characters that mark a path as a regular expression. The dot is excluded because file names contain it.
+const METACHARACTERS: [char; 13] = ['(', ')', '[', ']', '{', '}', '|', '*', '+', '?', '^', '$', '\\'];
 
-/// Rules by path. At one path, the first comes first.
+/// Rules by path. Rules for the same path are in order of precedence.
 #[derive(Debug)]
 pub(super) struct Paths<R> {
     exact: BTreeMap<Vec<u8>, Vec<R>>,
-    /// Without the slash at their end.
+    /// Keyed without a trailing slash.
     prefixes: BTreeMap<Vec<u8>, Vec<R>>,
-    /// The most slashes that a prefix has: longer paths are not looked up to their end.
-    deepest: usize,
-    /// The longest first.
+    /// The largest number of slashes in any prefix. Lookups ignore path segments beyond it.
+    max_depth: usize,
+    /// Longest first.
     patterns: Vec<Pattern<R>>,
 }
 
@@ -31,28 +32,29 @@ struct Pattern<R> {
     rules: Vec<R>,
 }
 
-/// What a rule says of paths.
+/// How a rule matches paths.
 #[derive(Debug)]
 pub(super) enum PathRule {
-    /// This one.
+    /// Exactly this path.
     Exact(String),
-    /// All below it.
+    /// This path and everything below it.
     Prefix(String),
-    /// All that match; the text says how long it is.
+    /// Paths that match the regular expression. The length of the text determines precedence.
     Pattern(String, Regex),
 }
 
-/// How a path fits its rule.
+/// How a path matched its rule.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Matched<'a> {
     Exact,
-    /// By so many of its first bytes.
+    /// The length of the matched prefix in bytes.
     Prefix(usize),
     Pattern(&'a Regex),
 }
 
 impl PathRule {
-    /// Stands in for a pattern that cannot be compiled: it has the same precedence, and matches at least what that would.
+    /// Returns a substitute for a pattern that does not compile. It has the same precedence and matches at least what
+    /// the pattern would.
     pub(super) fn covering(text: &str) -> Self {
         match case_insensitive(&regex::escape(literal_prefix(text))) {
             Ok(regex) => PathRule::Pattern(text.to_owned(), regex),
@@ -63,23 +65,23 @@ impl PathRule {
 
 /// Compiles a pattern of an Ingress, which matches the start of a path.
 pub(super) fn case_insensitive(source: &str) -> Result<Regex, regex::Error> {
-    // Bytes of a path need not be UTF-8, and ingress-nginx does not care for upper and lower case.
+    // Paths need not be UTF-8, and ingress-nginx matches case-insensitively.
     let mut builder = RegexBuilder::new(&format!("^(?:{source})"));
-    builder.unicode(false).case_insensitive(true).size_limit(LARGEST_PATTERN).build()
+    builder.unicode(false).case_insensitive(true).size_limit(MAX_PATTERN_SIZE).build()
 }
 
-/// The text by which a plain path is ordered among patterns. ingress-nginx adds a slash to prefixes too.
+/// Returns the text by which a literal path is ordered among patterns. ingress-nginx also appends a slash to prefixes.
 pub(super) fn literal_rank(text: &str) -> String {
     format!("{}/", text.strip_suffix('/').unwrap_or(text))
 }
 
-/// What every match of a pattern starts with.
+/// Returns the literal prefix that every match of the pattern starts with.
 fn literal_prefix(pattern: &str) -> &str {
     if has_top_level_alternative(pattern) {
         return "";
     }
     let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
-    let end = pattern.find(|next: char| SIGNS.contains(&next) || next == '.' || !next.is_ascii());
+    let end = pattern.find(|next: char| METACHARACTERS.contains(&next) || next == '.' || !next.is_ascii());
     let (prefix, rest) = pattern.split_at(end.unwrap_or(pattern.len()));
     // A quantifier makes the character before it optional.
     if rest.starts_with(['*', '?', '{']) { &prefix[..prefix.len().saturating_sub(1)] } else { prefix }
@@ -101,42 +103,42 @@ fn has_top_level_alternative(pattern: &str) -> bool {
     false
 }
 
-/// Whether a text is more than a path, where it may be.
+/// Whether the text contains regular expression syntax.
 pub(super) fn is_pattern(text: &str) -> bool {
-    text.contains(SIGNS)
+    text.contains(METACHARACTERS)
 }
 
 impl<R> Default for Paths<R> {
     fn default() -> Self {
-        Paths { exact: BTreeMap::new(), prefixes: BTreeMap::new(), deepest: 0, patterns: Vec::new() }
+        Paths { exact: BTreeMap::new(), prefixes: BTreeMap::new(), max_depth: 0, patterns: Vec::new() }
     }
 }
 
 impl<R> Paths<R> {
-    /// The rules that stand at a path.
-    pub(super) fn at(&mut self, rule: &PathRule) -> &mut Vec<R> {
+    /// Returns the rules for a path, creating an empty list if needed.
+    pub(super) fn rules_mut(&mut self, rule: &PathRule) -> &mut Vec<R> {
         match rule {
             PathRule::Exact(text) => self.exact.entry(text.as_bytes().to_vec()).or_default(),
             PathRule::Prefix(text) => {
                 let text = text.strip_suffix('/').unwrap_or(text);
-                self.deepest = self.deepest.max(text.matches('/').count());
+                self.max_depth = self.max_depth.max(text.matches('/').count());
                 self.prefixes.entry(text.as_bytes().to_vec()).or_default()
             }
             PathRule::Pattern(text, regex) => {
-                let present = self.patterns.iter().position(|pattern| pattern.text == *text);
-                let place = present.unwrap_or_else(|| {
-                    let place = self.patterns.partition_point(|pattern| pattern.text.len() >= text.len());
+                let existing = self.patterns.iter().position(|pattern| pattern.text == *text);
+                let position = existing.unwrap_or_else(|| {
+                    let position = self.patterns.partition_point(|pattern| pattern.text.len() >= text.len());
                     let (text, regex) = (text.clone(), regex.clone());
-                    self.patterns.insert(place, Pattern { text, regex, rules: Vec::new() });
-                    place
+                    self.patterns.insert(position, Pattern { text, regex, rules: Vec::new() });
+                    position
                 });
-                &mut self.patterns[place].rules
+                &mut self.patterns[position].rules
             }
         }
     }
 
-    /// The rules that stand at the path, prefix or pattern with this text, if there are any.
-    pub(super) fn present(&mut self, text: &str, is_exact: bool) -> Option<&mut Vec<R>> {
+    /// Returns the existing rules for the exact path, prefix or pattern with this text.
+    pub(super) fn get_mut(&mut self, text: &str, is_exact: bool) -> Option<&mut Vec<R>> {
         if is_exact {
             return self.exact.get_mut(text.as_bytes());
         }
@@ -146,47 +148,52 @@ impl<R> Paths<R> {
         pattern.map(|pattern| &mut pattern.rules).or_else(|| self.prefixes.get_mut(prefix.as_bytes()))
     }
 
-    /// Orders patterns as ingress-nginx does. There a general pattern such as `/(.*)` hides a plain path with a shorter text; here a
-    /// guarded path is moved ahead of it. Returns the other paths that are hidden, each with its rule and the rule that hides it.
-    pub(super) fn order_patterns(&mut self, has_guard_beyond: impl Fn(&R, &R) -> bool) -> Vec<(String, R, R)>
+    /// Orders patterns as ingress-nginx does. There, a general pattern such as `/(.*)` shadows a literal path with a
+    /// shorter text; here, an access-restricted path is moved ahead of it. Returns the remaining shadowed paths, each
+    /// with its rule and the rule that shadows it.
+    pub(super) fn order_patterns(&mut self, is_more_restricted: impl Fn(&R, &R) -> bool) -> Vec<(String, R, R)>
     where
         R: Clone,
     {
-        self.patterns.sort_by(|one, other| (other.text.len(), &other.text).cmp(&(one.text.len(), &one.text)));
-        let mut hidden = Vec::new();
+        self.patterns.sort_by(|left, right| (right.text.len(), &right.text).cmp(&(left.text.len(), &left.text)));
+        let mut shadowed = Vec::new();
         for index in 0..self.patterns.len() {
             let path = &self.patterns[index];
-            let Some(place) = self.patterns[..index].iter().position(|other| other.hides(&path.text)) else { continue };
-            let (Some(rule), Some(by)) = (path.rules.first(), self.patterns[place].rules.first()) else { continue };
-            if has_guard_beyond(rule, by) {
-                self.patterns[place..=index].rotate_right(1);
+            let Some(position) = self.patterns[..index].iter().position(|earlier| earlier.shadows(&path.text)) else {
+                continue;
+            };
+            let (Some(rule), Some(shadowing)) = (path.rules.first(), self.patterns[position].rules.first()) else {
+                continue;
+            };
+            if is_more_restricted(rule, shadowing) {
+                self.patterns[position..=index].rotate_right(1);
             } else {
-                hidden.push((path.text.clone(), rule.clone(), by.clone()));
+                shadowed.push((path.text.clone(), rule.clone(), shadowing.clone()));
             }
         }
-        hidden
+        shadowed
     }
 
-    /// The first rule for this path that fits otherwise too.
-    pub(super) fn find(&self, path: &[u8], fits: impl Fn(&R) -> bool) -> Option<(&R, Matched<'_>)> {
-        if let Some(rule) = self.exact.get(path).and_then(|rules| first(rules, &fits)) {
+    /// Returns the first rule that matches the path and satisfies `predicate`.
+    pub(super) fn find(&self, path: &[u8], predicate: impl Fn(&R) -> bool) -> Option<(&R, Matched<'_>)> {
+        if let Some(rule) = self.exact.get(path).and_then(|rules| first(rules, &predicate)) {
             return Some((rule, Matched::Exact));
         }
         let mut patterns = self.patterns.iter().peekable();
-        // What is left of the patterns after the last prefix comes last.
+        // The empty entry at the end tries the patterns that remain after the last prefix.
         self.prefixes(path).chain([(0, &[][..])]).find_map(|(length, rules)| {
             let longer = std::iter::from_fn(|| patterns.next_if(|pattern| pattern.text.len() > length));
             let mut matching = longer.filter(|pattern| pattern.regex.is_match(path));
-            let found =
-                matching.find_map(|pattern| Some((first(&pattern.rules, &fits)?, Matched::Pattern(&pattern.regex))));
-            found.or_else(|| Some((first(rules, &fits)?, Matched::Prefix(length))))
+            let found = matching
+                .find_map(|pattern| Some((first(&pattern.rules, &predicate)?, Matched::Pattern(&pattern.regex))));
+            found.or_else(|| Some((first(rules, &predicate)?, Matched::Prefix(length))))
         })
     }
 
-    /// The prefixes of whole parts that a path has, the longest first, with their length.
+    /// Returns the length and rules of each prefix that matches whole segments of the path, longest first.
     fn prefixes<'a, 'p>(&'a self, path: &'p [u8]) -> impl Iterator<Item = (usize, &'a [R])> {
         let slashes = path.iter().enumerate().filter(|(_, byte)| **byte == b'/');
-        let end = slashes.map(|(at, _)| at).nth(self.deepest).unwrap_or(path.len());
+        let end = slashes.map(|(index, _)| index).nth(self.max_depth).unwrap_or(path.len());
         let shorter = |part: &&'p [u8]| Some(&part[..part.iter().rposition(|byte| *byte == b'/')?]);
         let parts = std::iter::successors(Some(&path[..end]), shorter);
         parts.filter_map(move |part| Some((part.len(), self.prefixes.get(part)?.as_slice())))
@@ -194,15 +201,15 @@ impl<R> Paths<R> {
 }
 
 impl<R> Pattern<R> {
-    /// Whether it is less specific than a plain path, and matches what is below that.
-    fn hides(&self, path: &str) -> bool {
+    /// Whether this pattern is less specific than a literal path and matches the paths below it.
+    fn shadows(&self, path: &str) -> bool {
         let is_more_general = || literal_prefix(&self.text).len() + 1 < path.len();
         is_pattern(&self.text) && !is_pattern(path) && is_more_general() && self.regex.is_match(path.as_bytes())
     }
 }
 
-fn first<'a, R>(rules: &'a [R], fits: &impl Fn(&R) -> bool) -> Option<&'a R> {
-    rules.iter().find(|rule| fits(rule))
+fn first<'a, R>(rules: &'a [R], predicate: &impl Fn(&R) -> bool) -> Option<&'a R> {
+    rules.iter().find(|rule| predicate(rule))
 }
 
 #[cfg(test)]

@@ -1,18 +1,17 @@
-//! What is wrong with an Ingress, a Gateway or the proxy's settings, for who writes its owner an event.
+//! Configuration problems of an Ingress, a Gateway or the proxy's settings, to be reported as events.
 
 use super::route::Owner;
 use super::routes::Ingress;
 
-/// One thing that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
-    /// Of what.
+    /// The affected object.
     pub owner: Owner,
-    /// Its uid.
+    /// The UID of the affected object.
     pub uid: String,
-    /// In a word.
+    /// The event reason.
     pub reason: &'static str,
-    /// In a sentence.
+    /// The event message.
     pub message: String,
 }
 
@@ -21,8 +20,8 @@ impl Problem {
         Problem { owner: Owner::ingress(&ingress.name), uid: ingress.uid.clone(), reason, message: message.into() }
     }
 
-    /// The same, said otherwise.
-    pub(super) fn saying(&self, message: String) -> Problem {
+    /// Returns a copy with another message.
+    pub(super) fn with_message(&self, message: String) -> Problem {
         Problem { message, ..self.clone() }
     }
 }

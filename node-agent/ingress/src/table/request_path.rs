@@ -1,16 +1,17 @@
-//! The path of a request as rules see it.
+//! Normalizes request paths for rule matching.
 //!
-//! A client may spell one path in many ways: `/a/../admin`, `//admin`, `/%61dmin`. The pod may take them all for the same, so a rule for
-//! `/admin`, and whom it lets in, must hold for all of them.
+//! A client can spell one path in many ways: `/a/../admin`, `//admin`, `/%61dmin`. The pod may treat them all alike, so
+//! a rule for `/admin` and its access restrictions must apply to all of them.
 
-/// The path without escapes, dots and doubled slashes. `None` is a path that leads out of the root, or cannot be read.
-pub fn normal(path: &str) -> Option<Vec<u8>> {
+/// Decodes percent-escapes and removes dot segments and repeated slashes. Returns `None` if the path is malformed or
+/// escapes the root.
+pub fn normalize(path: &str) -> Option<Vec<u8>> {
     let bytes = unescaped(path.as_bytes())?;
     let rest = bytes.strip_prefix(b"/")?;
     let mut parts: Vec<&[u8]> = Vec::new();
-    let mut is_folder = true;
+    let mut is_dir = true;
     for part in rest.split(|byte| *byte == b'/') {
-        is_folder = matches!(part, b"" | b"." | b"..");
+        is_dir = matches!(part, b"" | b"." | b"..");
         match part {
             b"" | b"." => {}
             b".." => {
@@ -19,15 +20,15 @@ pub fn normal(path: &str) -> Option<Vec<u8>> {
             name => parts.push(name),
         }
     }
-    let mut normal = Vec::with_capacity(bytes.len());
+    let mut normalized = Vec::with_capacity(bytes.len());
     for part in &parts {
-        normal.push(b'/');
-        normal.extend_from_slice(part);
+        normalized.push(b'/');
+        normalized.extend_from_slice(part);
     }
-    if is_folder || normal.is_empty() {
-        normal.push(b'/');
+    if is_dir || normalized.is_empty() {
+        normalized.push(b'/');
     }
-    Some(normal)
+    Some(normalized)
 }
 
 pub(super) fn unescaped(text: &[u8]) -> Option<Vec<u8>> {
@@ -50,7 +51,7 @@ fn digit(letter: u8) -> Option<u8> {
     char::from(letter).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }
 
-/// The path as it may stand in a request.
+/// Percent-encodes a path for use in a request.
 pub(super) fn escaped(path: &[u8]) -> String {
     let mut text = String::with_capacity(path.len());
     for byte in path {
@@ -68,11 +69,11 @@ mod tests {
     use super::*;
 
     fn check(path: &str, expected: Option<&str>) {
-        assert_eq!(normal(path).map(|path| String::from_utf8(path).unwrap()).as_deref(), expected, "{path}");
+        assert_eq!(normalize(path).map(|path| String::from_utf8(path).unwrap()).as_deref(), expected, "{path}");
     }
 
     #[test]
-    fn one_path_has_one_spelling() {
+    fn equivalent_paths_normalize_to_one_form() {
         for path in ["/admin", "//admin", "/a/../admin", "/./admin", "/%61dmin", "/a%2F..%2Fadmin", "/a/%2e%2e/admin"] {
             check(path, Some("/admin"));
         }
@@ -87,8 +88,8 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_can_be_sent() {
-        assert_eq!(escaped(&normal("/a%20b/%C3%A4?").unwrap()), "/a%20b/%C3%A4%3F");
-        assert_eq!(escaped(&normal("/%ff:@").unwrap()), "/%FF:@");
+    fn normalized_path_is_escaped_again() {
+        assert_eq!(escaped(&normalize("/a%20b/%C3%A4?").unwrap()), "/a%20b/%C3%A4%3F");
+        assert_eq!(escaped(&normalize("/%ff:@").unwrap()), "/%FF:@");
     }
 }

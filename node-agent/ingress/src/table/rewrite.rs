@@ -1,10 +1,10 @@
-//! `rewrite-target`: what the pod is asked for in place of what the client asked for.
+//! The `rewrite-target` annotation, which replaces the request path sent to the pod.
 
 use regex::bytes::Captures;
 
 use super::request_path::escaped;
 
-/// The path that replaces a request's, with places for the groups of the pattern that matched: `/$2`.
+/// A replacement path, with references to the capture groups of the matched pattern, such as `/$2`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Rewrite {
     text: String,
@@ -18,7 +18,7 @@ enum Piece {
 }
 
 impl Rewrite {
-    /// Reads an annotation's value. `None`: it is no path, or names a variable of nginx.
+    /// Parses the annotation value. Returns `None` if it is not a path or uses an nginx variable.
     pub(super) fn parse(text: &str) -> Option<Rewrite> {
         if !text.starts_with(['/', '$']) || text.contains(['?', '#']) {
             return None;
@@ -32,12 +32,12 @@ impl Rewrite {
         Some(Rewrite { text: text.to_owned(), pieces })
     }
 
-    /// Whether it says what the rule's path says. Such a one changes nothing, as in ingress-nginx.
-    pub(super) fn is_idle(&self, path: &str) -> bool {
+    /// Whether the target equals the rule's path. Such a rewrite has no effect, as in ingress-nginx.
+    pub(super) fn is_noop(&self, path: &str) -> bool {
         self.text == path
     }
 
-    /// The path to ask for. A group that matched nothing is nothing.
+    /// Returns the rewritten path. Unmatched groups expand to the empty string.
     pub(super) fn apply(&self, groups: Option<&Captures<'_>>) -> String {
         let mut path: Vec<u8> = Vec::new();
         for piece in &self.pieces {
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_take_their_places() {
+    fn capture_groups_are_substituted() {
         let pattern = Regex::new("^/shop(/|$)(.*)").unwrap();
         let check = |target: &str, path: &[u8], expected: &str| {
             let rewrite = Rewrite::parse(target).expect(target);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_path_is_refused() {
+    fn targets_that_are_not_paths_are_rejected() {
         for text in ["", "a", "https://a.example/", "/a?b=$1", "/$host", "/$"] {
             assert_eq!(Rewrite::parse(text), None, "{text}");
         }

@@ -1,56 +1,51 @@
-//! Where a rule leads: what Ingresses and the routes of Gateways have in common.
+//! The routing rule type shared by Ingresses and Gateway API routes.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use xebec_api::gateway::RouteKind;
-use xebec_api::gateway::host::Closeness;
+use xebec_gateway::RouteKind;
+use xebec_gateway::host::Specificity;
 
 use super::annotations::Options;
 use super::filters::Filters;
 use super::paths::Matched;
 use super::rewrite::Rewrite;
-use super::world::Name;
+use super::state::Name;
 
-/// The kinds of objects that say something about requests.
+/// The kinds of objects that configure the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    /// An Ingress.
+pub enum OwnerKind {
     Ingress,
-    /// A Gateway.
     Gateway,
-    /// A route of Gateways.
+    /// A Gateway API route.
     Route(RouteKind),
-    /// The ConfigMap with settings of the proxy. It has no rules.
+    /// The ConfigMap with the proxy's settings. It has no rules.
     Settings,
 }
 
-impl Kind {
-    /// Its version and its name, as objects have them.
+impl OwnerKind {
+    /// Returns the `apiVersion` and `kind`.
     pub fn names(self) -> (&'static str, &'static str) {
         match self {
-            Kind::Ingress => ("networking.k8s.io/v1", "Ingress"),
-            Kind::Gateway => ("gateway.networking.k8s.io/v1", "Gateway"),
-            Kind::Route(kind) => ("gateway.networking.k8s.io/v1", kind.name()),
-            Kind::Settings => ("v1", "ConfigMap"),
+            OwnerKind::Ingress => ("networking.k8s.io/v1", "Ingress"),
+            OwnerKind::Gateway => ("gateway.networking.k8s.io/v1", "Gateway"),
+            OwnerKind::Route(kind) => ("gateway.networking.k8s.io/v1", kind.name()),
+            OwnerKind::Settings => ("v1", "ConfigMap"),
         }
     }
 }
 
-/// Whose rule something is.
+/// The object that a rule or problem belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Owner {
-    /// Its kind.
-    pub kind: Kind,
-    /// Its name.
+    pub kind: OwnerKind,
     pub name: Name,
 }
 
 impl Owner {
-    /// An Ingress.
     pub fn ingress(name: &Name) -> Owner {
-        Owner { kind: Kind::Ingress, name: name.clone() }
+        Owner { kind: OwnerKind::Ingress, name: name.clone() }
     }
 }
 
@@ -60,97 +55,97 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Where a rule leads, and how.
+/// A routing rule: its backends, and how requests are forwarded to them.
 #[derive(Debug)]
 pub struct Route {
-    /// Whose rule it is.
+    /// The object that defines the rule.
     pub owner: Owner,
-    /// What an Ingress says of clients and of times; a route has the same for times.
+    /// Access control and timeouts from Ingress annotations. Gateway API routes use only the timeouts.
     pub options: Arc<Options>,
-    /// What a route says of the whole.
+    /// Request timeouts and retries of a Gateway API route.
     pub limits: Limits,
-    /// For cookies: the path below which its requests are.
+    /// The path prefix of the rule's requests, used as the cookie path.
     pub path: String,
     pub(super) rewrite: Option<Rewrite>,
-    /// Before a backend is chosen.
+    /// The rule's filters, before a backend is chosen.
     pub(super) filters: Option<Arc<Filters>>,
-    pub(super) shares: Vec<Share>,
-    /// The second version of an Ingress.
+    pub(super) weighted_backends: Vec<WeightedBackend>,
+    /// The canary of an Ingress.
     pub(super) canary: Option<Canary>,
 }
 
-/// Who gets some of the requests in place of the others.
+/// A backend that gets some of a rule's requests instead of the primary backend.
 #[derive(Debug)]
 pub(super) struct Canary {
-    /// Its number.
+    /// The backend's index.
     pub(super) backend: usize,
-    /// They say which.
+    /// The options of the canary Ingress, which select its requests.
     pub(super) options: Arc<Options>,
 }
 
-/// How long a request may take, and what is tried again.
+/// Request timeouts and retry policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// For all that is tried.
+    /// Timeout for all attempts together.
     pub request: Option<Duration>,
-    /// For one try.
+    /// Timeout for one attempt.
     pub attempt: Option<Duration>,
-    /// Absent: as for an Ingress.
+    /// If `None`, requests are retried as for an Ingress.
     pub retry: Option<Retry>,
 }
 
-/// What is tried again.
+/// A retry policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retry {
-    /// How often, beside the first time.
+    /// Number of retries after the first attempt.
     pub attempts: u32,
-    /// After these answers.
+    /// Status codes that trigger a retry.
     pub codes: Vec<u16>,
-    /// And after this time.
+    /// Delay before a retry.
     pub backoff: Duration,
 }
 
 /// One of the backends of a rule.
 #[derive(Debug)]
-pub(super) struct Share {
-    /// Its number; absent: it cannot be used.
+pub(super) struct WeightedBackend {
+    /// The backend's index, or `None` if it is invalid.
     pub(super) backend: Option<usize>,
-    /// Compared with the others'.
+    /// Relative to the weights of the rule's other backends.
     pub(super) weight: u32,
-    /// With those of the rule; absent: there are none.
+    /// The backend's filters combined with the rule's; `None` if there are none.
     pub(super) filters: Option<Arc<Filters>>,
 }
 
-/// The rule for a request.
+/// The rule that matched a request.
 #[derive(Debug)]
 pub(super) struct RuleMatch<'a> {
     pub(super) route: &'a Arc<Route>,
     pub(super) matched: Matched<'a>,
-    /// How close its host is; the closer is the larger. None: it is for what nobody else has.
-    pub(super) closeness: Option<Closeness>,
+    /// Specificity of the host match; larger is more specific. `None` for a default backend.
+    pub(super) specificity: Option<Specificity>,
 }
 
-/// Draws a number below another one.
+/// Returns a random number less than its argument.
 pub type Random<'a> = &'a mut dyn FnMut(u32) -> u32;
 
 impl Route {
-    /// The backend of one request, by chance. None if no backend has a share.
-    pub(super) fn share(&self, random: Random<'_>) -> Option<&Share> {
-        let total = self.shares.iter().map(|share| share.weight).fold(0, u32::saturating_add);
+    /// Picks a backend at random by weight. Returns `None` if all weights are zero.
+    pub(super) fn pick_backend(&self, random: Random<'_>) -> Option<&WeightedBackend> {
+        let total = self.weighted_backends.iter().map(|candidate| candidate.weight).fold(0, u32::saturating_add);
         if total == 0 {
             return None;
         }
-        let mut drawn = if self.shares.len() > 1 { random(total) } else { 0 };
-        self.shares.iter().find(|share| {
-            let is_it = drawn < share.weight;
-            drawn = drawn.saturating_sub(share.weight);
-            is_it
+        let mut random_weight = if self.weighted_backends.len() > 1 { random(total) } else { 0 };
+        self.weighted_backends.iter().find(|candidate| {
+            let is_picked = random_weight < candidate.weight;
+            random_weight = random_weight.saturating_sub(candidate.weight);
+            is_picked
         })
     }
 
-    /// The numbers of all its backends.
+    /// Returns the indexes of all backends.
     pub(super) fn backends(&self) -> impl Iterator<Item = Option<usize>> {
-        self.shares.iter().map(|share| share.backend)
+        self.weighted_backends.iter().map(|weighted| weighted.backend)
     }
 }
 
@@ -159,8 +154,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backends_have_their_shares() {
-        let share = |(backend, weight): (usize, u32)| Share { backend: Some(backend), weight, filters: None };
+    fn backends_are_picked_by_weight() {
+        let weighted =
+            |(backend, weight): (usize, u32)| WeightedBackend { backend: Some(backend), weight, filters: None };
         let route = |weights: &[u32]| Route {
             owner: Owner::ingress(&Name::default()),
             options: Arc::default(),
@@ -168,17 +164,17 @@ mod tests {
             path: String::new(),
             rewrite: None,
             filters: None,
-            shares: weights.iter().copied().enumerate().map(share).collect(),
+            weighted_backends: weights.iter().copied().enumerate().map(weighted).collect(),
             canary: None,
         };
-        let chosen = |weights: &[u32], drawn: u32| {
+        let chosen = |weights: &[u32], random_weight: u32| {
             let mut random = |below: u32| {
                 assert_eq!(below, weights.iter().sum::<u32>());
-                drawn
+                random_weight
             };
-            route(weights).share(&mut random).and_then(|share| share.backend)
+            route(weights).pick_backend(&mut random).and_then(|weighted| weighted.backend)
         };
-        assert_eq!([0, 1, 2, 3, 4].map(|drawn| chosen(&[2, 0, 3], drawn)), [0, 0, 2, 2, 2].map(Some));
+        assert_eq!([0, 1, 2, 3, 4].map(|random_weight| chosen(&[2, 0, 3], random_weight)), [0, 0, 2, 2, 2].map(Some));
         assert_eq!((chosen(&[7], 0), chosen(&[0, 0], 0), chosen(&[], 0)), (Some(0), None, None));
     }
 }

@@ -1,25 +1,24 @@
-//! ConfigMap `xebec-network`, as far as the proxy has settings there. They are called as in ingress-nginx.
+//! The proxy's settings in ConfigMap `xebec-network`. Keys are named as in ingress-nginx.
 
 use std::collections::BTreeMap;
 
 use http::HeaderValue;
-use xebec_api::network_settings::{HSTS, HSTS_MAX_AGE, HSTS_PRELOAD, HSTS_SUBDOMAINS, NAME, NAMESPACE};
+use xebec_model::settings::network_settings::{HSTS, HSTS_MAX_AGE, HSTS_PRELOAD, HSTS_SUBDOMAINS, NAME, NAMESPACE};
 
 use super::Problem;
-use super::route::{Kind, Owner};
-use super::trusted::TrustedProxies;
+use super::route::{Owner, OwnerKind};
+use super::state::Name;
+use super::trusted_proxies::TrustedProxies;
 use super::values::{ValueError, boolean};
-use super::world::Name;
 
-/// A year.
-const MAX_AGE: u32 = 31_536_000;
+/// One year, in seconds.
+const DEFAULT_HSTS_MAX_AGE: u32 = 31_536_000;
 
-/// All of them.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Settings {
-    /// Who may say who asks.
+    /// The proxies that are trusted to report the client address.
     pub(crate) trusted_proxies: TrustedProxies,
-    /// By `Strict-Transport-Security`, how long browsers ask hosts of Ingresses only over HTTPS.
+    /// The `Strict-Transport-Security` header for hosts of Ingresses, if enabled.
     pub(crate) hsts: Option<HeaderValue>,
 }
 
@@ -30,30 +29,30 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// From the ConfigMap with this uid.
+    /// Parses the data of the ConfigMap with this UID.
     pub(super) fn read(uid: &str, data: &BTreeMap<String, String>) -> (Settings, Vec<Problem>) {
-        let mut reading = SettingsReader { uid, data, problems: Vec::new() };
-        let settings = Settings { trusted_proxies: TrustedProxies::read(&mut reading), hsts: hsts(&mut reading) };
-        (settings, reading.problems)
+        let mut reader = SettingsReader { uid, data, problems: Vec::new() };
+        let settings = Settings { trusted_proxies: TrustedProxies::read(&mut reader), hsts: hsts(&mut reader) };
+        (settings, reader.problems)
     }
 }
 
-fn hsts(reading: &mut SettingsReader<'_>) -> Option<HeaderValue> {
-    let seconds = |value: &str| value.parse::<u32>().map_err(|_| ValueError::Value("a number of seconds"));
-    let max_age = reading.value(HSTS_MAX_AGE, seconds).unwrap_or(MAX_AGE);
+fn hsts(reader: &mut SettingsReader<'_>) -> Option<HeaderValue> {
+    let seconds = |value: &str| value.parse::<u32>().map_err(|_| ValueError::Expected("a number of seconds"));
+    let max_age = reader.value(HSTS_MAX_AGE, seconds).unwrap_or(DEFAULT_HSTS_MAX_AGE);
     let mut value = format!("max-age={max_age}");
-    if reading.value(HSTS_SUBDOMAINS, boolean).unwrap_or(true) {
+    if reader.value(HSTS_SUBDOMAINS, boolean).unwrap_or(true) {
         value.push_str("; includeSubDomains");
     }
-    if reading.value(HSTS_PRELOAD, boolean).unwrap_or_default() {
+    if reader.value(HSTS_PRELOAD, boolean).unwrap_or_default() {
         value.push_str("; preload");
     }
-    // Browsers remember it for a year, so nobody gets it unasked.
-    let is_wanted = reading.value(HSTS, boolean).unwrap_or_default();
-    HeaderValue::try_from(value).ok().filter(|_| is_wanted)
+    // Off by default, because browsers remember it for a year.
+    let is_enabled = reader.value(HSTS, boolean).unwrap_or_default();
+    HeaderValue::try_from(value).ok().filter(|_| is_enabled)
 }
 
-/// The ConfigMap while it is read.
+/// Reads values from the ConfigMap and collects problems.
 pub(super) struct SettingsReader<'a> {
     uid: &'a str,
     data: &'a BTreeMap<String, String>,
@@ -65,18 +64,18 @@ impl SettingsReader<'_> {
         self.data.contains_key(key)
     }
 
-    /// What a key says, if that can be read.
+    /// Parses the value of a key. An invalid value is reported and yields `None`.
     pub(super) fn value<T>(&mut self, key: &str, read: impl FnOnce(&str) -> Result<T, ValueError>) -> Option<T> {
         let expected = match read(self.data.get(key)?.trim()) {
             Ok(value) => return Some(value),
-            Err(ValueError::Value(expected)) => expected,
-            Err(ValueError::Unknown) => "left out",
+            Err(ValueError::Expected(expected)) => expected,
+            Err(ValueError::Unknown) => "omitted",
         };
         self.problems.push(Problem {
-            owner: Owner { kind: Kind::Settings, name: Name::new(NAMESPACE, NAME) },
+            owner: Owner { kind: OwnerKind::Settings, name: Name::new(NAMESPACE, NAME) },
             uid: self.uid.to_owned(),
             reason: "BadSetting",
-            message: format!("{key} must be {expected}: the proxy takes it for nothing"),
+            message: format!("{key} must be {expected}: the proxy ignores it"),
         });
         None
     }
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn browsers_stay_with_https_where_the_settings_say_so() {
+    fn hsts_header_follows_the_settings() {
         let check = |pairs: &[(&str, &str)], expected: Option<&str>| {
             let data = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
             let (settings, problems) = Settings::read("", &data);

@@ -1,9 +1,9 @@
-//! Texts of annotations that name something of a request by nginx's variables: `https://new.example$request_uri`.
+//! Annotation values with nginx variables that refer to the request, such as `https://new.example$request_uri`.
 
 use http::Uri;
 use http::uri::Authority;
 
-/// Such a text.
+/// A parsed string with variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Template(Vec<Piece>);
 
@@ -16,7 +16,7 @@ enum Piece {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Variable {
     Scheme,
-    /// Without a port.
+    /// The host without a port.
     Host,
     HttpHost,
     /// Path and query.
@@ -28,12 +28,12 @@ enum Variable {
     QuestionMark,
 }
 
-/// What a client asks for.
+/// The URL of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestUrl<'a> {
-    /// By HTTPS.
+    /// Whether the request uses HTTPS.
     pub is_secure: bool,
-    /// The host, with a port if the client named one.
+    /// The host, with a port if the client sent one.
     pub authority: &'a Authority,
     /// Path and query.
     pub uri: &'a Uri,
@@ -54,7 +54,7 @@ impl Variable {
         })
     }
 
-    fn of(self, requested: RequestUrl<'_>) -> String {
+    fn value(self, requested: RequestUrl<'_>) -> String {
         let uri = requested.uri;
         let request_uri = || uri.path_and_query().map_or("/", |rest| rest.as_str());
         match self {
@@ -62,7 +62,7 @@ impl Variable {
             Variable::Host => requested.authority.host().to_ascii_lowercase(),
             Variable::HttpHost => requested.authority.to_string(),
             Variable::RequestUri => request_uri().to_owned(),
-            Variable::EscapedRequestUri => as_parameter(request_uri()),
+            Variable::EscapedRequestUri => escape_query_value(request_uri()),
             Variable::Path => uri.path().to_owned(),
             Variable::Query => uri.query().unwrap_or_default().to_owned(),
             Variable::QuestionMark => uri.query().map(|_| "?".to_owned()).unwrap_or_default(),
@@ -71,19 +71,18 @@ impl Variable {
 }
 
 impl RequestUrl<'_> {
-    /// `https` or `http`.
     pub fn scheme(self) -> &'static str {
         if self.is_secure { "https" } else { "http" }
     }
 
-    /// All of it, as it may stand in the value of a parameter.
+    /// Returns the whole URL, escaped for use as a query parameter value.
     pub(super) fn escaped(self) -> String {
-        format!("{}://{}{}", self.scheme(), self.authority, Variable::EscapedRequestUri.of(self))
+        format!("{}://{}{}", self.scheme(), self.authority, Variable::EscapedRequestUri.value(self))
     }
 }
 
 impl Template {
-    /// `None`: it has a variable that is not known here.
+    /// Returns `None` if the text has an unsupported variable.
     pub(super) fn parse(text: &str) -> Option<Template> {
         let mut parts = text.split('$');
         let mut pieces = vec![Piece::Text(parts.next()?.to_owned())];
@@ -98,24 +97,24 @@ impl Template {
         Some(Template(pieces))
     }
 
-    /// The same for an address of a page. Whoever is sent there must know by what.
+    /// Like `parse`, for an absolute URL. The scheme is required.
     pub(super) fn parse_url(text: &str) -> Option<Template> {
         let is_url = ["https://", "http://", "$scheme://"].iter().any(|start| text.starts_with(start));
         Template::parse(text).filter(|_| is_url)
     }
 
-    /// The text for a request.
+    /// Expands the variables for a request.
     pub(super) fn fill(&self, requested: RequestUrl<'_>) -> String {
         let fill = |piece: &Piece| match piece {
             Piece::Text(text) => text.clone(),
-            Piece::Variable(variable) => variable.of(requested),
+            Piece::Variable(variable) => variable.value(requested),
         };
         self.0.iter().map(fill).collect()
     }
 }
 
-/// The text as it may stand in the value of a parameter.
-fn as_parameter(text: &str) -> String {
+/// Percent-encodes text for use as a query parameter value.
+fn escape_query_value(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {
@@ -131,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_stand_for_what_is_asked() {
+    fn variables_expand_to_parts_of_the_request() {
         let (authority, uri) = (Authority::from_static("A.example:8443"), Uri::from_static("/x/y?a=b"));
         let check = |text: &str, expected: &str| {
             let requested = RequestUrl { is_secure: true, authority: &authority, uri: &uri };
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_refused() {
+    fn unknown_variables_and_invalid_urls_are_rejected() {
         for text in ["$remote_addr", "$", "${host", "a$-"] {
             assert_eq!(Template::parse(text), None, "{text}");
         }

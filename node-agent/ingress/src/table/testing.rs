@@ -1,42 +1,42 @@
-//! Worlds to test in: objects as people write them.
+//! Test fixtures: builders for API objects and for the state that caches them.
 
 use http::Request;
 use serde_json::{Value, json};
-use xebec_api::gateway::{CONTROLLER, RouteKind};
+use xebec_gateway::{CONTROLLER, RouteKind};
 
-use super::{EntryPoint, Name, ResolvedRoute, RouteQuery, Source, Table, World, normal};
+use super::{EntryPoint, IngressState, Name, ResolvedRoute, RouteQuery, Table, WatchedKind, normalize};
 
-/// A world with the class `xebec`, and what else is there.
-pub(crate) fn world(objects: &[Value]) -> World {
-    let mut world = World::default();
+/// Returns a state with IngressClass `xebec` and `objects`.
+pub(crate) fn fixture(objects: &[Value]) -> IngressState {
+    let mut state = IngressState::default();
     let class =
         json!({"kind": "IngressClass", "metadata": {"name": "xebec"}, "spec": {"controller": "xebec.io/ingress"}});
     for object in [&class].into_iter().chain(objects) {
-        set(&mut world, object);
+        set(&mut state, object);
     }
-    world
+    state
 }
 
-/// An object is there, or has changed.
-pub(crate) fn set(world: &mut World, object: &Value) {
+/// Adds or updates an object.
+pub(crate) fn set(state: &mut IngressState, object: &Value) {
     let source = match object["kind"].as_str().unwrap() {
-        "IngressClass" => Source::IngressClass,
-        "Ingress" => Source::Ingress,
-        "Service" => Source::Service,
-        "EndpointSlice" => Source::EndpointSlice,
-        "Secret" => Source::Secret,
-        "GatewayClass" => Source::GatewayClass,
-        "Gateway" => Source::Gateway,
-        "ReferenceGrant" => Source::ReferenceGrant,
-        "BackendTLSPolicy" => Source::BackendTlsPolicy,
-        "Namespace" => Source::Namespace,
-        "ConfigMap" if object["metadata"]["name"] == "xebec-network" => Source::Settings,
-        "ConfigMap" if object["metadata"]["name"] == "xebec-security" => Source::Security,
-        "ConfigMap" if object["metadata"]["name"] == "xebec-hosts" => Source::Hosts,
-        "ConfigMap" => Source::Answers,
-        other => Source::Route(RouteKind::ALL.into_iter().find(|kind| kind.name() == other).expect(other)),
+        "IngressClass" => WatchedKind::IngressClass,
+        "Ingress" => WatchedKind::Ingress,
+        "Service" => WatchedKind::Service,
+        "EndpointSlice" => WatchedKind::EndpointSlice,
+        "Secret" => WatchedKind::Secret,
+        "GatewayClass" => WatchedKind::GatewayClass,
+        "Gateway" => WatchedKind::Gateway,
+        "ReferenceGrant" => WatchedKind::ReferenceGrant,
+        "BackendTLSPolicy" => WatchedKind::BackendTlsPolicy,
+        "Namespace" => WatchedKind::Namespace,
+        "ConfigMap" if object["metadata"]["name"] == "xebec-network" => WatchedKind::Settings,
+        "ConfigMap" if object["metadata"]["name"] == "xebec-security" => WatchedKind::Security,
+        "ConfigMap" if object["metadata"]["name"] == "xebec-hosts" => WatchedKind::Hosts,
+        "ConfigMap" => WatchedKind::Answers,
+        other => WatchedKind::Route(RouteKind::ALL.into_iter().find(|kind| kind.name() == other).expect(other)),
     };
-    assert!(world.set(source, &name(object), object.to_string().into()), "{object}");
+    assert!(state.set(source, &name(object), object.to_string().into()), "{object}");
 }
 
 pub(crate) fn name(object: &Value) -> Name {
@@ -44,40 +44,40 @@ pub(crate) fn name(object: &Value) -> Name {
     Name::new(text("namespace"), text("name"))
 }
 
-/// Where a request leads. Chance gives nothing but zeros.
+/// Routes a request, with a random source that always returns zero.
 pub(crate) fn find(table: &Table, entry_point: EntryPoint, request: &Request<()>) -> Option<ResolvedRoute> {
     let parts = request.clone().into_parts().0;
-    let path = normal(parts.uri.path()).unwrap();
+    let path = normalize(parts.uri.path()).unwrap();
     table.find(&RouteQuery { entry_point, host: parts.uri.host().unwrap(), path: &path, request: &parts }, &mut |_| 0)
 }
 
-/// The class `xebec` for Gateways, and one of it in the namespace `shop`, with the same name and uid.
+/// Returns GatewayClass `xebec` and a Gateway of that class in namespace `shop`, whose UID equals its name.
 pub(crate) fn gateway(name: &str, created: &str, listeners: &Value) -> Vec<Value> {
     let version = "gateway.networking.k8s.io/v1";
     let metadata = json!({"name": name, "namespace": "shop", "uid": name, "creationTimestamp": created});
     let spec = json!({"gatewayClassName": "xebec", "listeners": listeners});
-    let (class, of_class) = (json!({"name": "xebec"}), json!({"controllerName": CONTROLLER}));
+    let (class, class_spec) = (json!({"name": "xebec"}), json!({"controllerName": CONTROLLER}));
     vec![
-        json!({"apiVersion": version, "kind": "GatewayClass", "metadata": class, "spec": of_class}),
+        json!({"apiVersion": version, "kind": "GatewayClass", "metadata": class, "spec": class_spec}),
         json!({"apiVersion": version, "kind": "Gateway", "metadata": metadata, "spec": spec}),
     ]
 }
 
-/// A route of this kind in the namespace `shop`, which attaches to a Gateway there.
+/// Returns a route of this kind in namespace `shop`, attached to a Gateway there.
 pub(crate) fn route(kind: &str, name: &str, gateway: &str, hostnames: &[&str], rules: &Value) -> Value {
     let metadata = json!({"name": name, "namespace": "shop", "uid": name});
     let spec = json!({"parentRefs": [{"name": gateway}], "hostnames": hostnames, "rules": rules});
     json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec})
 }
 
-/// In the namespace `shop`, of the class `xebec`.
+/// Returns an Ingress of class `xebec` in namespace `shop`.
 pub(crate) fn ingress(name: &str, created: &str, annotations: &Value, mut spec: Value) -> Value {
     spec["ingressClassName"] = "xebec".into();
     let metadata = json!({"name": name, "namespace": "shop", "uid": name, "creationTimestamp": created, "annotations": annotations});
     json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec})
 }
 
-/// A rule's path, which leads to port 80 of a Service.
+/// Returns an Ingress path that routes to port 80 of a Service.
 pub(crate) fn path(kind: &str, path: &str, service: &str) -> Value {
     json!({"pathType": kind, "path": path, "backend": backend(service)})
 }
@@ -86,7 +86,7 @@ pub(crate) fn backend(service: &str) -> Value {
     json!({"service": {"name": service, "port": {"number": 80}}})
 }
 
-/// A Service with port 80 and its pods.
+/// Returns a Service with port 80 and one EndpointSlice per pod.
 pub(crate) fn service(name: &str, app_protocol: Option<&str>, pods: &[std::net::SocketAddr]) -> Vec<Value> {
     let port = json!({"name": "web", "port": 80, "protocol": "TCP", "appProtocol": app_protocol});
     let mut objects = vec![json!({
@@ -104,13 +104,13 @@ pub(crate) fn service(name: &str, app_protocol: Option<&str>, pods: &[std::net::
     objects
 }
 
-/// Services `a` to `d`, whose pods have the ports 1 to 4.
+/// Returns Services `a` to `d`, whose pods use ports 1 to 4.
 pub(crate) fn services() -> Vec<Value> {
     let pod = |port: u16| ([10, 0, 0, 1], port).into();
     ["a", "b", "c", "d"].into_iter().zip(1..).flat_map(|(name, port)| service(name, None, &[pod(port)])).collect()
 }
 
-/// A Secret with a new certificate for these hosts.
+/// Returns a Secret with a new certificate for these hosts.
 pub(crate) fn secret(name: &str, hosts: &[&str]) -> Value {
     let key = xebec_proto::key::generate().unwrap();
     let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
@@ -122,21 +122,21 @@ pub(crate) fn secret(name: &str, hosts: &[&str]) -> Value {
     })
 }
 
-/// The security settings with one key.
+/// Returns the security settings ConfigMap with one key.
 pub(crate) fn security(key: &str, mode: &str) -> Value {
     let metadata = json!({"name": "xebec-security", "namespace": "kube-system"});
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {key: mode}})
 }
 
-/// The record of hosts, in a cluster with these address ranges.
+/// Returns the host ownership ConfigMap of a cluster with these address ranges.
 pub(crate) fn host_record(owners: &Value, ranges: &str) -> Value {
     let annotations = json!({"xebec.dev/cluster-ranges": ranges});
     let metadata = json!({"name": "xebec-hosts", "namespace": "kube-system", "annotations": annotations});
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": owners})
 }
 
-/// The same object in another namespace.
-pub(crate) fn moved(mut object: Value, namespace: &str) -> Value {
+/// Moves an object to another namespace.
+pub(crate) fn in_namespace(mut object: Value, namespace: &str) -> Value {
     object["metadata"]["namespace"] = namespace.into();
     object
 }

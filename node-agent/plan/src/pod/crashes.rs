@@ -1,22 +1,23 @@
-//! Which containers have just begun to wait for their next start because they ended too often: people look for that among the events.
+//! Detects containers that have just entered `CrashLoopBackOff`, so that an event can be emitted.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{ContainerStatus, PodStatus};
 
-/// The reason of a container that waits so.
 pub(super) const CRASH_LOOP: &str = "CrashLoopBackOff";
 
-/// The names of those that wait now, and did not, or not after this end, in the status before.
-pub fn new_crashes<'a>(before: Option<&'a PodStatus>, now: &'a PodStatus) -> Vec<&'a str> {
+/// Returns the containers that are in back-off now and were not, for the same exit, in the previous status.
+pub fn new_crashes<'a>(before: Option<&'a PodStatus>, current: &'a PodStatus) -> Vec<&'a str> {
     let known: BTreeSet<(&str, i32)> = before.into_iter().flat_map(waiting).collect();
-    waiting(now).filter(|one| !known.contains(one)).map(|(name, _)| name).collect()
+    waiting(current).filter(|entry| !known.contains(entry)).map(|(name, _)| name).collect()
 }
 
-/// Each with how often it was started again: one more is another end.
+/// Returns the containers in back-off with their restart counts, which identify the exit.
 fn waiting(status: &PodStatus) -> impl Iterator<Item = (&str, i32)> {
-    let all = [&status.init_container_statuses, &status.container_statuses].into_iter().flatten().flatten();
-    all.filter(|container| is_waiting(container)).map(|container| (container.name.as_str(), container.restart_count))
+    let statuses = [&status.init_container_statuses, &status.container_statuses].into_iter().flatten().flatten();
+    statuses
+        .filter(|container| is_waiting(container))
+        .map(|container| (container.name.as_str(), container.restart_count))
 }
 
 fn is_waiting(container: &ContainerStatus) -> bool {
@@ -37,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn each_end_is_told_once() {
+    fn each_crash_is_reported_once() {
         let (first, second) = (status(CRASH_LOOP, 1), status(CRASH_LOOP, 2));
         assert_eq!(new_crashes(None, &first), ["a"]);
         assert_eq!(new_crashes(Some(&first), &first), [""; 0]);

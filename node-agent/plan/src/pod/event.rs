@@ -1,210 +1,209 @@
-//! What happens to a pod, and how the knowledge of it changes.
+//! Events in a pod's lifecycle, and how they update the observed state.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde::{Deserialize, Serialize};
-use xebec_api::pod::containers;
 
 use super::action::{Signal, StopCause};
-use super::ephemeral;
-use super::fetch::IMAGE_HELD;
+use super::image_pull::IMAGE_PULL_BACK_OFF;
 use super::observed::{
-    ContainerPhase, ContainerRecord, Exit, Failure, Fetch, Hook, InstanceDetails, Observed, Preparation, Running, Stop,
-    StopStep,
+    ContainerPhase, ContainerRecord, Exit, Failure, HookState, InstanceDetails, Observed, Preparation, PullState,
+    Running, Stop, StopStep,
 };
-use super::processes::{self, INIT};
-use super::reboot::{EndCause, LOST, REBOOTED};
+use super::reboot::{ExitCause, LOST, REBOOTED};
 use super::stop;
-use crate::addresses::Addresses;
-use crate::moment::Moment;
-use crate::numa::NumaPlacements;
-use crate::probe::{ProbeKind, ProbeRun};
-use crate::restart::{BackOff, RestartPolicy, pull_delay, retry_delay};
-use crate::runtimes::PodRuntime;
-use crate::shutdown::Leaving;
+pub use crate::compat::deprecated_pod_event_aliases::*;
+use crate::container::probe::{ProbeKind, ProbeRun};
+use crate::network::addresses::Addresses;
+use crate::pod::shutdown::ShutdownState;
+use crate::pod_spec::lookup::INIT;
+pub use crate::pod_spec::lookup::container_of;
+use crate::pod_spec::restart::{BackOff, RestartPolicy, pull_delay, retry_delay};
+use crate::resources::numa::NumaPlacements;
+use crate::sandbox::runtimes::PodRuntime;
+use crate::unix_millis::UnixMillis;
 
-/// Something that happened.
+/// An event in a pod's lifecycle.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Event {
-    /// Drivers are asked for volumes, or for devices that the pod claims.
+pub enum PodEvent {
+    /// CSI or DRA drivers are being called for the pod's volumes or devices.
     MountBegun,
-    /// The node has set this aside for a pod that has just come.
+    /// The node has reserved these resources for a new pod.
     Placed(NumaPlacements),
-    /// The volumes are there.
     VolumesReady,
-    /// They could not be made.
+    /// The volumes could not be prepared.
     VolumesFailed(Problem),
-    /// This will run the containers; absent: the node's own runtime.
+    /// The runtime was selected; `None` is the node's default runtime.
     RuntimeChosen(Option<PodRuntime>),
-    /// The sandbox is there, with these addresses.
+    /// The sandbox was created with these addresses.
     SandboxReady(Addresses),
-    /// It could not be made.
+    /// The sandbox could not be created.
     SandboxFailed(Problem),
-    /// The sandbox has vanished, and with it whatever ran in it (the machine was restarted).
+    /// The sandbox has disappeared, with everything that ran in it (the machine was restarted).
     SandboxLost,
-    /// The same, and it is known why: the machine has a new boot id.
+    /// Like `SandboxLost`, with a known cause: the machine has a new boot ID.
     NodeRebooted,
-    /// Containers, sandbox and volumes are gone.
+    /// The containers, sandbox and volumes have been removed.
     Released,
-    /// The masters have been told that nothing is left.
+    /// The pod's termination was reported to the control plane.
     ReportedTerminated,
-    /// The object was sent again: the masters may not know that nothing is left.
+    /// The pod object was sent again, so the control plane may not know that the pod has terminated.
     DesiredAgain,
-    /// Images or references have changed: what waits for them may be tried at once.
+    /// Images or referenced objects have changed, so failed steps may be retried immediately.
     RetryNow,
-    /// A running container was given what it was granted, or could not be.
+    /// The result of applying the granted resources to a running container.
     Resized(String, Result<(), Problem>),
-    /// The node makes the pod go, for this reason, and lets it have so long to end.
+    /// The node evicts the pod with this message and grace period.
     Evicted(String, Duration),
-    /// The node shuts down: nobody is to send to the pod any more.
+    /// The node is shutting down, so the pod must no longer receive traffic.
     NodeLeaves,
-    /// The node shuts down, and the pod has so long to end.
+    /// The node is shutting down, and the pod has this grace period.
     NodeShutdown(Duration),
-    /// The node shuts down, and the pod's containers have so long to end. They start again when the node is back.
+    /// The node is shutting down, and the pod's containers have this grace period. They are restarted when the node is
+    /// back.
     NodeSuspends(Duration),
-    /// The pod came when the node was shutting down already.
+    /// The pod arrived while the node was already shutting down.
     Refused,
-    /// The node has no place for the pod.
+    /// The pod failed node admission.
     Rejected(Problem),
-    /// What the node made the pod go for has passed, and it is to run here again.
+    /// The reason for the eviction or rejection has passed, and the pod should run here again.
     StartAnew,
-    /// Something happened to a container.
     Container(String, ContainerEvent),
 }
 
-/// Why something could not be made.
+/// The reason and message of a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// A word for programs.
+    /// A machine-readable reason.
     pub reason: String,
-    /// A sentence for people.
+    /// A human-readable message.
     pub message: String,
 }
 
-/// Something that happened to a container.
+/// An event in a container's lifecycle.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ContainerEvent {
-    /// A new instance runs.
+    /// A new instance is running.
     Started {
-        /// The runtime's identifier.
+        /// The runtime's container ID.
         id: String,
-        /// Its first process.
+        /// The PID of its main process.
         pid: u32,
         /// The digest of the image's configuration.
         image_id: String,
-        /// What people are shown besides.
+        /// Additional details for the container's status.
         shown: InstanceDetails,
     },
-    /// No instance could be made.
+    /// An instance could not be created.
     StartFailed(Problem),
-    /// A registry is asked for an image of this name.
+    /// A pull of this image has started.
     FetchBegun(String),
-    /// The image of this name is here, or could not be fetched.
+    /// A pull of this image has succeeded or failed.
     Fetched(String, Result<(), Problem>),
-    /// People were told that the image is not asked for again for a while.
+    /// The image pull back-off was reported.
     ImageHeld,
-    /// The newest instance ended.
+    /// The latest instance exited.
     Exited(Exit),
-    /// Its `postStart` hook starts.
+    /// The `postStart` hook has started.
     PostStartBegun,
-    /// The `postStart` hook of the instance with this identifier has ended, well or not.
+    /// The `postStart` hook of the instance with this ID has finished; the flag is true on success.
     PostStartDone(String, bool),
-    /// Its `preStop` hook starts.
-    PreStopBegun(StopCause, Moment),
-    /// Its `preStop` hook has ended, well or not.
+    /// The `preStop` hook has started.
+    PreStopBegun(StopCause, UnixMillis),
+    /// The `preStop` hook has finished, successfully or not.
     PreStopDone,
-    /// It was sent a signal.
-    Signalled(StopCause, Signal, Moment),
-    /// An attempt of a probe starts.
+    /// A signal was sent to the container.
+    Signalled(StopCause, Signal, UnixMillis),
+    /// A probe attempt has started.
     ProbeBegun(ProbeKind),
-    /// An attempt of a probe has ended.
+    /// A probe attempt has finished; the flag is true on success.
     ProbeDone(ProbeKind, bool),
-    /// An attempt of a probe has ended and says nothing of the container: the runtime was away.
+    /// A probe attempt was inconclusive, because the runtime was unavailable.
     ProbeMissed(ProbeKind),
 }
 
-impl Event {
-    /// The container and the sort of probe that it is about, if it is about one.
+impl PodEvent {
+    /// Returns the container name and probe kind if this is a probe event.
     pub fn probe(&self) -> Option<(&str, ProbeKind)> {
         use ContainerEvent::{ProbeBegun, ProbeDone, ProbeMissed};
         match self {
-            Event::Container(name, ProbeBegun(kind) | ProbeDone(kind, _) | ProbeMissed(kind)) => Some((name, *kind)),
+            PodEvent::Container(name, ProbeBegun(kind) | ProbeDone(kind, _) | ProbeMissed(kind)) => Some((name, *kind)),
             _ => None,
         }
     }
 }
 
 impl Observed {
-    /// Folds in what happened.
-    pub fn record(&mut self, spec: &PodSpec, event: Event, now: Moment) {
+    /// Applies an event to the observed state.
+    pub fn record(&mut self, spec: &PodSpec, event: PodEvent, now: UnixMillis) {
         match event {
-            Event::MountBegun => self.has_mounts = true,
-            Event::Placed(places) => self.places = places,
-            Event::VolumesReady => self.volumes = Preparation::Ready,
-            Event::VolumesFailed(problem) => fail(&mut self.volumes, problem, now),
-            Event::RuntimeChosen(runtime) => self.runtime = runtime,
-            Event::SandboxReady(addresses) => {
+            PodEvent::MountBegun => self.has_mounts = true,
+            PodEvent::Placed(placements) => self.places = placements,
+            PodEvent::VolumesReady => self.volumes = Preparation::Ready,
+            PodEvent::VolumesFailed(problem) => fail(&mut self.volumes, problem, now),
+            PodEvent::RuntimeChosen(runtime) => self.runtime = runtime,
+            PodEvent::SandboxReady(addresses) => {
                 self.sandbox = Preparation::Ready;
                 (self.address, self.address_v6) = (Some(addresses.first), addresses.v6);
             }
-            Event::SandboxFailed(problem) => fail(&mut self.sandbox, problem, now),
-            Event::SandboxLost => self.lose_sandbox(spec, LOST, now),
-            Event::NodeRebooted => self.lose_sandbox(spec, REBOOTED, now),
-            Event::Released => {
+            PodEvent::SandboxFailed(problem) => fail(&mut self.sandbox, problem, now),
+            PodEvent::SandboxLost => self.lose_sandbox(spec, LOST, now),
+            PodEvent::NodeRebooted => self.lose_sandbox(spec, REBOOTED, now),
+            PodEvent::Released => {
                 (self.sandbox, self.volumes) = (Preparation::Absent, Preparation::Absent);
                 self.has_mounts = false;
                 self.places.clear();
             }
-            Event::ReportedTerminated => self.reported_terminated = true,
-            Event::DesiredAgain => self.reported_terminated = false,
-            Event::RetryNow => self.retry_now(now),
-            Event::Resized(name, outcome) => self.resized(&name, outcome, now),
-            Event::Evicted(why, grace) => {
+            PodEvent::ReportedTerminated => self.reported_terminated = true,
+            PodEvent::DesiredAgain => self.reported_terminated = false,
+            PodEvent::RetryNow => self.retry_now(now),
+            PodEvent::Resized(name, outcome) => self.resized(&name, outcome, now),
+            PodEvent::Evicted(why, grace) => {
                 let until = now.after(grace.min(stop::grace(spec)));
                 (self.eviction, self.eviction_due) = (Some(why), (!grace.is_zero()).then_some(until));
             }
-            Event::NodeLeaves => self.shutdown = self.shutdown.or(Some(Leaving::Begun)),
-            Event::NodeShutdown(_) | Event::NodeSuspends(_) if self.is_finished(spec) => {}
-            Event::NodeSuspends(period) if RestartPolicy::of_pod(spec) != RestartPolicy::Never => {
+            PodEvent::NodeLeaves => self.shutdown = self.shutdown.or(Some(ShutdownState::Begun)),
+            PodEvent::NodeShutdown(_) | PodEvent::NodeSuspends(_) if self.is_finished(spec) => {}
+            PodEvent::NodeSuspends(period) if RestartPolicy::of_pod(spec) != RestartPolicy::Never => {
                 self.suspend(now.after(period.min(stop::grace(spec))));
             }
-            Event::NodeShutdown(period) | Event::NodeSuspends(period) => {
-                self.shutdown = Some(Leaving::Due(now.after(period.min(stop::grace(spec)))));
+            PodEvent::NodeShutdown(period) | PodEvent::NodeSuspends(period) => {
+                self.shutdown = Some(ShutdownState::Due(now.after(period.min(stop::grace(spec)))));
             }
-            Event::Refused => self.shutdown = Some(Leaving::Refused),
-            Event::Rejected(problem) => self.rejection = Some(problem),
-            Event::StartAnew if self.departure().is_none() => {}
-            Event::StartAnew => {
+            PodEvent::Refused => self.shutdown = Some(ShutdownState::Refused),
+            PodEvent::Rejected(problem) => self.rejection = Some(problem),
+            PodEvent::StartAnew if self.termination_reason().is_none() => {}
+            PodEvent::StartAnew => {
                 (self.shutdown, self.eviction, self.rejection, self.first_seen) = (None, None, None, None);
                 self.eviction_due = None;
-                self.containers.values_mut().for_each(ContainerRecord::begin_again);
+                self.containers.values_mut().for_each(ContainerRecord::reset);
             }
-            Event::Container(name, event) => self.record_container(spec, &name, event, now),
+            PodEvent::Container(name, event) => self.record_container(spec, &name, event, now),
         }
     }
 
-    fn record_container(&mut self, spec: &PodSpec, name: &str, event: ContainerEvent, now: Moment) {
+    fn record_container(&mut self, spec: &PodSpec, name: &str, event: ContainerEvent, now: UnixMillis) {
         let is_sandbox = name == INIT && self.has_runtime_sandbox();
-        let has_ended = matches!(event, ContainerEvent::Exited(_) | ContainerEvent::StartFailed(_));
+        let has_exited = matches!(event, ContainerEvent::Exited(_) | ContainerEvent::StartFailed(_));
         let is_suspended = self.is_suspending(name);
         if let Some(container) = container_of(spec, name) {
             let record = self.containers.entry(name.to_owned()).or_default();
             record.record(&container, event, now);
             if is_suspended {
-                record.note_suspension(spec, name);
+                record.record_suspension(spec, name);
             }
         }
-        if is_sandbox && has_ended && self.sandbox == Preparation::Ready {
+        if is_sandbox && has_exited && self.sandbox == Preparation::Ready {
             self.renew_sandbox(spec, now);
         }
     }
 
-    /// What an attempt in flight would have told is lost with the process that made it: it is made again.
-    pub fn adopted(&mut self) {
-        // Nobody went on with it.
-        self.shutdown = self.shutdown.filter(|shutdown| *shutdown != Leaving::Begun);
+    /// Prepares the state after a new agent process has adopted the pod. Attempts that were in flight are lost with the
+    /// old process and are repeated.
+    pub fn on_adopted(&mut self) {
+        // The shutdown did not proceed.
+        self.shutdown = self.shutdown.filter(|shutdown| *shutdown != ShutdownState::Begun);
         self.suspension_due = None;
         for record in self.containers.values_mut() {
             record.probes.values_mut().for_each(|run| run.in_flight = false);
@@ -214,20 +213,21 @@ impl Observed {
         }
     }
 
-    fn lose_sandbox(&mut self, spec: &PodSpec, cause: EndCause, now: Moment) {
+    fn lose_sandbox(&mut self, spec: &PodSpec, cause: ExitCause, now: UnixMillis) {
         (self.sandbox, self.volumes) = (Preparation::Absent, Preparation::Absent);
         let init: Vec<&str> = spec.init_containers.iter().flatten().map(|container| container.name.as_str()).collect();
         for (name, record) in &mut self.containers {
-            record.lose(cause, now);
+            record.on_sandbox_lost(cause, now);
             if init.contains(&name.as_str()) {
-                record.begin_again();
+                record.reset();
             }
         }
     }
 
-    /// The runtime's sandbox has ended, and with it all containers: their ends are still to be heard of. It took the network that it found,
-    /// so another needs a new one, and what init containers did there has to be done again.
-    fn renew_sandbox(&mut self, spec: &PodSpec, now: Moment) {
+    /// Handles the exit of the runtime's sandbox, which also stops all containers; their exits are still to be
+    /// reported. The sandbox consumed the pod's network, so the next one needs a new network, and the init containers
+    /// must run again.
+    fn renew_sandbox(&mut self, spec: &PodSpec, now: UnixMillis) {
         let message = "Pod sandbox changed, it will be killed and re-created.".to_owned();
         fail(&mut self.sandbox, Problem { reason: "SandboxChanged".to_owned(), message }, now);
         for container in spec.init_containers.iter().flatten() {
@@ -240,7 +240,7 @@ impl Observed {
         }
     }
 
-    fn retry_now(&mut self, now: Moment) {
+    fn retry_now(&mut self, now: UnixMillis) {
         let waiting = self.containers.values_mut().filter_map(|record| match &mut record.phase {
             ContainerPhase::Waiting(Some(failure)) => Some(failure),
             _ => None,
@@ -255,15 +255,15 @@ impl Observed {
 
 impl Running {
     fn resume(&mut self) {
-        if self.post_start == Hook::InFlight {
-            self.post_start = Hook::Due;
+        if self.post_start == HookState::InFlight {
+            self.post_start = HookState::Due;
         }
         if let Some(stop) = self.stop.as_mut().filter(|stop| stop.step == StopStep::PreStop) {
             stop.step = StopStep::PreStopDone;
         }
     }
 
-    fn stopping(&mut self, cause: StopCause, deadline: Moment, step: StopStep) {
+    fn stopping(&mut self, cause: StopCause, deadline: UnixMillis, step: StopStep) {
         let stop = self.stop.get_or_insert(Stop { cause, deadline, step, asked_at: None });
         stop.step = step;
         stop.deadline = stop.deadline.min(deadline);
@@ -271,19 +271,19 @@ impl Running {
 }
 
 impl ContainerRecord {
-    fn record(&mut self, container: &Container, event: ContainerEvent, now: Moment) {
+    fn record(&mut self, container: &Container, event: ContainerEvent, now: UnixMillis) {
         match event {
-            ContainerEvent::Started { id, pid, image_id, shown } => {
+            ContainerEvent::Started { id, pid, image_id, shown: details } => {
                 self.start(container, (id, pid), now);
-                (self.image_id, self.shown) = (image_id, shown);
+                (self.image_id, self.shown) = (image_id, details);
             }
             ContainerEvent::StartFailed(problem) => self.fail_to_start(problem, now),
-            ContainerEvent::FetchBegun(image) => self.fetch = Fetch::UnderWay(image),
-            ContainerEvent::Fetched(image, outcome) => self.finish_fetch(image, outcome, now),
-            ContainerEvent::ImageHeld => self.hold_image(container),
-            ContainerEvent::Exited(exit) => self.end(container, exit),
-            ContainerEvent::PostStartBegun => self.on_running(|running| running.post_start = Hook::InFlight),
-            ContainerEvent::PostStartDone(id, well) => self.finish_post_start(container, &id, well),
+            ContainerEvent::FetchBegun(image) => self.fetch = PullState::UnderWay(image),
+            ContainerEvent::Fetched(image, outcome) => self.finish_pull(image, outcome, now),
+            ContainerEvent::ImageHeld => self.report_pull_back_off(container),
+            ContainerEvent::Exited(exit) => self.on_exit(container, exit),
+            ContainerEvent::PostStartBegun => self.on_running(|running| running.post_start = HookState::InFlight),
+            ContainerEvent::PostStartDone(id, succeeded) => self.finish_post_start(container, &id, succeeded),
             ContainerEvent::PreStopBegun(cause, deadline) => {
                 self.on_running(|running| running.stopping(cause, deadline, StopStep::PreStop));
             }
@@ -307,26 +307,26 @@ impl ContainerRecord {
         }
     }
 
-    /// The next instance is as the first. How the one before it ended is remembered.
-    fn begin_again(&mut self) {
+    /// Resets the container so that the next instance starts like the first. The previous exit is retained.
+    fn reset(&mut self) {
         self.last = self.exit().cloned().or(self.last.take());
         self.phase = ContainerPhase::Waiting(None);
         self.started_once = false;
     }
 
-    fn start(&mut self, container: &Container, (id, pid): (String, u32), now: Moment) {
+    fn start(&mut self, container: &Container, (id, pid): (String, u32), now: UnixMillis) {
         self.count(container, now);
         let hook = container.lifecycle.as_ref().and_then(|lifecycle| lifecycle.post_start.as_ref());
-        let post_start = if hook.is_some() { Hook::Due } else { Hook::Done };
-        self.fetch = Fetch::None;
+        let post_start = if hook.is_some() { HookState::Due } else { HookState::Done };
+        self.fetch = PullState::None;
         self.makes_place = false;
         self.probes.clear();
         self.phase = ContainerPhase::Running(Running { id, pid, started_at: now, post_start, stop: None });
-        self.note_started(container);
+        self.update_started_once(container);
     }
 
-    /// There is one more instance, made at `now`.
-    fn count(&mut self, container: &Container, now: Moment) {
+    /// Counts a new instance, created at `now`.
+    fn count(&mut self, container: &Container, now: UnixMillis) {
         if let ContainerPhase::Exited(previous) = &self.phase {
             let mut back_off = self.back_off_for(container);
             back_off.retried(previous.finished_at, now);
@@ -341,8 +341,8 @@ impl ContainerRecord {
         self.starts += 1;
     }
 
-    fn fail_to_start(&mut self, problem: Problem, now: Moment) {
-        self.fetch = Fetch::None;
+    fn fail_to_start(&mut self, problem: Problem, now: UnixMillis) {
+        self.fetch = PullState::None;
         let count = match &self.phase {
             ContainerPhase::Waiting(Some(failure)) => failure.count + 1,
             ContainerPhase::Waiting(None) | ContainerPhase::Running(_) => 1,
@@ -354,59 +354,59 @@ impl ContainerRecord {
         self.phase = ContainerPhase::Waiting(Some(failure(problem, count, now)));
     }
 
-    /// What comes of an image that is no longer wanted says nothing.
-    fn finish_fetch(&mut self, image: String, outcome: Result<(), Problem>, now: Moment) {
-        if self.fetch != Fetch::UnderWay(image.clone()) {
+    /// The result for an image that is no longer needed is ignored.
+    fn finish_pull(&mut self, image: String, outcome: Result<(), Problem>, now: UnixMillis) {
+        if self.fetch != PullState::UnderWay(image.clone()) {
             return;
         }
         let Err(problem) = outcome else {
-            self.fetch = Fetch::Done(image);
+            self.fetch = PullState::Done(image);
             return;
         };
         let before = match &self.phase {
-            ContainerPhase::Waiting(Some(failure)) if failure.is_of_image() => failure.count,
+            ContainerPhase::Waiting(Some(failure)) if failure.is_pull_failure() => failure.count,
             _ => 0,
         };
         self.fail_to_start(problem, now);
-        self.fetch = Fetch::Failed(image);
+        self.fetch = PullState::Failed(image);
         if let ContainerPhase::Waiting(Some(failure)) = &mut self.phase {
             failure.count = before + 1;
             failure.retry_at = now.after(pull_delay(failure.count));
         }
     }
 
-    fn hold_image(&mut self, container: &Container) {
+    fn report_pull_back_off(&mut self, container: &Container) {
         let image = self.missing_image(container).to_owned();
         if let ContainerPhase::Waiting(Some(failure)) = &mut self.phase {
             failure.message = format!("Back-off pulling image \"{image}\": {}: {}", failure.reason, failure.message);
-            failure.reason = IMAGE_HELD.to_owned();
+            failure.reason = IMAGE_PULL_BACK_OFF.to_owned();
         }
     }
 
-    fn end(&mut self, container: &Container, exit: Exit) {
+    fn on_exit(&mut self, container: &Container, exit: Exit) {
         match &self.phase {
             ContainerPhase::Running(running) if running.id != exit.id => return,
             ContainerPhase::Exited(previous) if previous.id == exit.id => return,
             ContainerPhase::Running(_) => {}
-            // It was created but could not be started: an instance all the same.
+            // The container was created but failed to start, which still counts as an instance.
             ContainerPhase::Waiting(_) | ContainerPhase::Exited(_) => self.count(container, exit.finished_at),
         }
-        self.note_end(exit);
+        self.record_exit(exit);
     }
 
-    fn note_end(&mut self, exit: Exit) {
+    fn record_exit(&mut self, exit: Exit) {
         let stop = self.running().and_then(|running| running.stop.as_ref());
         self.makes_place = stop.is_some_and(|stop| stop.cause == StopCause::OtherImage);
         self.probes.clear();
-        self.fetch = Fetch::None;
+        self.fetch = PullState::None;
         self.phase = ContainerPhase::Exited(exit);
     }
 
-    /// Losing the sandbox is no crash, so the next instance starts without a back-off.
-    fn lose(&mut self, cause: EndCause, now: Moment) {
+    /// Losing the sandbox is not a crash, so the next instance starts without a back-off.
+    fn on_sandbox_lost(&mut self, cause: ExitCause, now: UnixMillis) {
         self.back_off = BackOff::default();
         if let Some(running) = self.running() {
-            self.note_end(Exit {
+            self.record_exit(Exit {
                 id: running.id.clone(),
                 code: 137,
                 reason: cause.reason.to_owned(),
@@ -417,15 +417,15 @@ impl ContainerRecord {
         }
     }
 
-    /// A hook may end after its instance, and then says nothing of the next one.
-    fn finish_post_start(&mut self, container: &Container, id: &str, well: bool) {
-        let ended = if well { Hook::Done } else { Hook::Failed };
+    /// A hook can finish after its instance has exited, and must not affect the next one.
+    fn finish_post_start(&mut self, container: &Container, id: &str, succeeded: bool) {
+        let ended = if succeeded { HookState::Done } else { HookState::Failed };
         self.on_running(|running| {
             if running.id == id {
                 running.post_start = ended;
             }
         });
-        self.note_started(container);
+        self.update_started_once(container);
     }
 
     fn finish_pre_stop(&mut self) {
@@ -438,14 +438,14 @@ impl ContainerRecord {
 
     fn finish_probe(&mut self, container: &Container, kind: ProbeKind, success: bool) {
         let Some(probe) = kind.of(container) else { return };
-        // A result that outlived its instance says nothing of the newest one.
+        // A result from an earlier instance does not apply to the latest one.
         if let Some(run) = self.probes.get_mut(&kind).filter(|run: &&mut ProbeRun| run.in_flight) {
             run.finish(probe, success);
         }
-        self.note_started(container);
+        self.update_started_once(container);
     }
 
-    fn note_started(&mut self, container: &Container) {
+    fn update_started_once(&mut self, container: &Container) {
         self.started_once |= self.is_started(container);
     }
 
@@ -456,14 +456,7 @@ impl ContainerRecord {
     }
 }
 
-/// The container of that name, of whichever kind, the pod's init included.
-pub fn container_of<'a>(spec: &'a PodSpec, name: &str) -> Option<Cow<'a, Container>> {
-    let ordinary = containers(spec).find(|container| container.name == name).map(Cow::Borrowed);
-    let others = || ephemeral::containers(spec).chain([processes::init()]);
-    ordinary.or_else(|| others().find(|container| container.name == name).map(Cow::Owned))
-}
-
-fn fail(preparation: &mut Preparation, problem: Problem, now: Moment) {
+fn fail(preparation: &mut Preparation, problem: Problem, now: UnixMillis) {
     let count = match preparation {
         Preparation::Failed(failure) => failure.count + 1,
         Preparation::Absent | Preparation::Ready => 1,
@@ -471,7 +464,7 @@ fn fail(preparation: &mut Preparation, problem: Problem, now: Moment) {
     *preparation = Preparation::Failed(failure(problem, count, now));
 }
 
-fn failure(problem: Problem, count: u32, now: Moment) -> Failure {
+fn failure(problem: Problem, count: u32, now: UnixMillis) -> Failure {
     let Problem { reason, message } = problem;
     Failure { reason, message, count, retry_at: now.after(retry_delay(count)) }
 }

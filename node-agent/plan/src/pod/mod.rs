@@ -1,32 +1,33 @@
-//! A pod's life on its node, as an explicit state machine.
+//! A pod's lifecycle on its node, as an explicit state machine.
 //!
 //! ```text
-//!            volumes, sandbox        init containers         all containers for good
+//!            volumes, sandbox        init containers         all containers finished
 //! Preparing ─────────────────▶ Initialising ──────▶ Running ─────────────┐
 //!     │                             │                  │                 ▼
 //!     └────────── deleted, removed, deadline ──────────┴──────────▶ Stopping ──▶ Releasing ──▶ Released ──▶ Forgotten
 //! ```
 //!
-//! [`observed::Observed`] is everything the agent knows of the pod; [`observed::Observed::record`] folds in what happened.
-//! [`lifecycle::plan`] gives the actions that are due now and when to ask again. [`status::status`] derives what users see.
-//! All of it can be repeated: planning twice without a change gives the same actions.
+//! [`observed::Observed`] is everything the agent knows about the pod, and [`observed::Observed::record`] applies
+//! events to it. [`lifecycle::plan`] returns the actions that are due now and when to plan again. [`status::status`]
+//! derives the status that users see. All of it is idempotent: planning twice without a change yields the same actions.
 
 pub mod action;
-pub mod allocation;
 pub mod conditions;
 pub mod containers;
 pub mod crashes;
-pub mod ephemeral;
 pub mod event;
-pub mod fetch;
+pub mod image_pull;
 pub mod lifecycle;
 pub mod observed;
 pub mod phase;
-pub mod processes;
+pub mod pid_namespace;
 mod reboot;
+pub mod resize;
+pub mod shutdown;
 pub mod stage;
 pub mod status;
 pub mod stop;
 
 #[cfg(test)]
 mod scenarios;
+pub use crate::compat::deprecated_pod_aliases::*;

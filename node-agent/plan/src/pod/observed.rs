@@ -1,4 +1,4 @@
-//! Everything the agent knows of a pod; kept in a file, so that another agent process can go on with it.
+//! Everything the agent knows about a pod. It is persisted in a file, so that a restarted agent can resume from it.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -7,161 +7,158 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::action::{Desired, StopCause};
-use super::allocation::Allocation;
+use super::action::StopCause;
 use super::event::Problem;
-use super::processes::INIT;
-use crate::addresses::Addresses;
-use crate::moment::Moment;
-use crate::numa::NumaPlacements;
-use crate::probe::{ProbeKind, ProbeRun};
-use crate::restart::BackOff;
-use crate::runtimes::PodRuntime;
-use crate::security::User;
-use crate::shutdown::Leaving;
+use super::resize::Allocation;
+pub use crate::compat::deprecated_pod_observed_aliases::*;
+use crate::container::probe::{ProbeKind, ProbeRun};
+use crate::container::security::User;
+use crate::desired::Desired;
+use crate::network::addresses::Addresses;
+use crate::pod::shutdown::ShutdownState;
+use crate::pod_spec::lookup::INIT;
+use crate::pod_spec::restart::BackOff;
+use crate::resources::numa::NumaPlacements;
+use crate::sandbox::runtimes::PodRuntime;
+use crate::unix_millis::UnixMillis;
 
-/// What is known of a pod.
+/// The observed state of a pod.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Observed {
     /// When this node first saw the pod.
-    pub first_seen: Option<Moment>,
-    /// When this node first saw that the pod is to go.
-    pub leaving_since: Option<Moment>,
-    /// The volumes.
+    pub first_seen: Option<UnixMillis>,
+    /// When this node first saw that the pod is terminating.
+    pub leaving_since: Option<UnixMillis>,
     pub volumes: Preparation,
-    /// Namespaces and network.
+    /// The pod's namespaces and network.
     pub sandbox: Preparation,
-    /// The pod's address; kept for the status after the sandbox is gone.
+    /// The pod's primary address, retained for the status after the sandbox is removed.
     pub address: Option<IpAddr>,
-    /// The one of IPv6 beside it.
+    /// The additional IPv6 address of a dual-stack pod.
     #[serde(default)]
     pub address_v6: Option<Ipv6Addr>,
-    /// The containers of all kinds by name, the pod's own init included.
+    /// Containers of all kinds by name, including the pod's init process.
     pub containers: BTreeMap<String, ContainerRecord>,
-    /// Whether the masters have been told that nothing is left.
+    /// Whether the pod's termination was reported to the control plane.
     pub reported_terminated: bool,
-    /// What the containers may use.
     #[serde(default)]
     pub allocation: Allocation,
-    /// Why the node makes the pod go, if it does.
+    /// The eviction message, if the node is evicting the pod.
     #[serde(default)]
     pub eviction: Option<String>,
-    /// Until when it may take to end then; absent: no time at all.
+    /// The end of the eviction's grace period; `None` if there is no grace period.
     #[serde(default)]
-    pub eviction_due: Option<Moment>,
-    /// Why the node never took the pod, if it did not.
+    pub eviction_due: Option<UnixMillis>,
+    /// Why the pod failed node admission, if it did.
     #[serde(default)]
     pub rejection: Option<Problem>,
-    /// Drivers were asked for volumes or devices, and have something in hand until the pod is released.
+    /// Whether CSI or DRA drivers were called and hold resources until the pod is released.
     #[serde(default)]
     pub has_mounts: bool,
-    /// What the node has set aside for the containers until then.
+    /// The NUMA placements reserved for the containers until the pod is released.
     #[serde(default)]
     pub places: NumaPlacements,
-    /// How far the pod is in the shutdown of its node.
+    /// The pod's progress in a node shutdown.
     #[serde(default)]
-    pub shutdown: Option<Leaving>,
-    /// Set while its containers are stopped for a shutdown that the pod survives: when they are killed.
+    pub shutdown: Option<ShutdownState>,
+    /// Set while the containers are being stopped for a shutdown that the pod survives: when they are killed.
     #[serde(default)]
-    pub suspension_due: Option<Moment>,
-    /// What runs the containers; absent: the node's own runtime.
+    pub suspension_due: Option<UnixMillis>,
+    /// The runtime for the containers; `None` is the node's default runtime.
     #[serde(default)]
     pub runtime: Option<PodRuntime>,
-    /// The node's own file that the pod is from; absent: the masters have sent it.
+    /// The manifest file of a static pod; `None` if the pod came from the control plane.
     #[serde(default)]
     pub file: Option<PathBuf>,
 }
 
-/// How far something that a pod needs has been made.
+/// The state of a prerequisite of the pod, such as its volumes or sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub enum Preparation {
-    /// Not made, or taken down again.
+    /// Not created yet, or already torn down.
     #[default]
     Absent,
-    /// Making it failed; it is tried again.
+    /// Creation failed and will be retried.
     Failed(Failure),
-    /// It is there.
     Ready,
 }
 
-/// A failure, and when to try again.
+/// A failure and when to retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// A word for programs, such as `ErrImagePull`.
+    /// A machine-readable reason, such as `ErrImagePull`.
     pub reason: String,
-    /// A sentence for people.
+    /// A human-readable message.
     pub message: String,
-    /// Failures in a row.
+    /// The number of consecutive failures.
     pub count: u32,
-    /// When to try again.
-    pub retry_at: Moment,
+    pub retry_at: UnixMillis,
 }
 
-/// What is known of one container over all its instances.
+/// The state of one container across all its instances.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ContainerRecord {
-    /// The newest instance.
+    /// The state of the latest instance.
     pub phase: ContainerPhase,
-    /// How many instances were started.
+    /// The number of instances started.
     pub starts: u32,
-    /// How the instance before the newest ended.
+    /// How the previous instance exited.
     pub last: Option<Exit>,
-    /// The image of the newest instance: the digest of its configuration.
+    /// The config digest of the latest instance's image.
     pub image_id: String,
-    /// Its name as the spec had it; absent: an agent started the instance that kept none.
+    /// That image's name in the spec; `None` if an older agent started the instance and did not record it.
     #[serde(default)]
     pub image: Option<String>,
-    /// What people are shown besides of the newest instance.
+    /// Status details of the latest instance.
     #[serde(default)]
     pub shown: InstanceDetails,
-    /// Whether the newest instance was ended by the node and is replaced whatever its exit code: for another image, or for a shutdown.
+    /// Whether the node stopped the latest instance, for an image change or a shutdown, and replaces it regardless of
+    /// its exit code.
     #[serde(default)]
     pub makes_place: bool,
-    /// The image of the next instance. Not kept: another agent process looks for it anew.
+    /// The pull state for the next instance. Not persisted: a restarted agent checks the image again.
     #[serde(skip)]
-    pub fetch: Fetch,
-    /// Delay of restarts.
+    pub fetch: PullState,
+    /// The restart back-off.
     pub back_off: BackOff,
-    /// Whether any instance was fully started; a sidecar that was lets the next init container start.
+    /// Whether any instance has fully started. For a sidecar, this lets the next init container start.
     pub started_once: bool,
-    /// The newest instance's probes.
+    /// The probe state of the latest instance.
     pub probes: BTreeMap<ProbeKind, ProbeRun>,
 }
 
-/// What nothing depends on, but people want to know of an instance.
+/// Details of an instance that are used only in its status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceDetails {
-    /// What its image is called by its content: by repository and digest as in its registry, if it came from one.
+    /// The image's content-addressed name: repository and digest, if it came from a registry.
     #[serde(default)]
     pub image: String,
-    /// As whom it runs.
+    /// The user that the instance runs as.
     pub user: Option<User>,
-    /// Whether its mounts can be read-only with all that is mounted below them; absent: an agent started it that kept nothing of that.
+    /// Whether its mounts can be recursively read-only; `None` if an older agent started it and did not record that.
     pub recursive_read_only: Option<bool>,
 }
 
-/// How far the image of a container's next instance has come, by the name that the spec has for it.
+/// The pull state for a container's next instance, with the image name from the spec.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Fetch {
-    /// Nobody has asked a registry.
+pub enum PullState {
+    /// No pull has been started.
     #[default]
     None,
-    /// It is being fetched.
+    /// The image is being pulled.
     UnderWay(String),
-    /// It was fetched, or a registry said that what is here is the newest.
+    /// The image was pulled, or the registry confirmed that the local one is current.
     Done(String),
-    /// It could not be had.
+    /// The pull failed.
     Failed(String),
 }
 
-/// The newest instance of a container.
+/// The state of a container's latest instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum ContainerPhase {
-    /// None runs yet; with the failure that keeps it from starting, if any.
+    /// Not running yet, with the failure that prevents the start, if any.
     Waiting(Option<Failure>),
-    /// It runs.
     Running(Running),
-    /// It has ended.
     Exited(Exit),
 }
 
@@ -174,117 +171,108 @@ impl Default for ContainerPhase {
 /// A running instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Running {
-    /// The runtime's identifier.
+    /// The runtime's container ID.
     pub id: String,
-    /// Its first process.
+    /// The PID of its main process.
     pub pid: u32,
-    /// When it started.
-    pub started_at: Moment,
-    /// Its `postStart` hook.
-    pub post_start: Hook,
-    /// How far stopping it has come.
+    pub started_at: UnixMillis,
+    pub post_start: HookState,
+    /// Set while the instance is being stopped.
     pub stop: Option<Stop>,
 }
 
-/// A hook's course.
+/// The state of a lifecycle hook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Hook {
-    /// To be run.
+pub enum HookState {
+    /// Not run yet.
     Due,
-    /// It runs.
     InFlight,
-    /// There is none, or it succeeded.
+    /// The hook succeeded, or there is none.
     Done,
-    /// It failed.
     Failed,
 }
 
-/// A container that is being stopped.
+/// The state of a container that is being stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stop {
-    /// Why.
     pub cause: StopCause,
-    /// When it is killed.
-    pub deadline: Moment,
-    /// How far it has come.
+    /// When the container is killed.
+    pub deadline: UnixMillis,
     pub step: StopStep,
-    /// When it was asked to end, if it was.
+    /// When the stop signal was sent, if it was.
     #[serde(default)]
-    pub asked_at: Option<Moment>,
+    pub asked_at: Option<UnixMillis>,
 }
 
 /// The steps of stopping a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StopStep {
-    /// The `preStop` hook runs.
+    /// The `preStop` hook is running.
     PreStop,
-    /// The hook has ended.
+    /// The `preStop` hook has finished.
     PreStopDone,
-    /// It was asked to end.
+    /// The stop signal was sent.
     Terminating,
-    /// It was killed at that moment.
-    Killed(Moment),
+    /// SIGKILL was sent at this time.
+    Killed(UnixMillis),
 }
 
-/// How an instance ended.
+/// How an instance exited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
-    /// The runtime's identifier.
+    /// The runtime's container ID.
     pub id: String,
-    /// Its exit code; 128 and the signal's number if a signal ended it.
+    /// The exit code; 128 plus the signal number if a signal killed it.
     pub code: i32,
     /// `Completed`, `Error`, `OOMKilled`, `StartError`, `ContainerStatusUnknown`, `NodeShutdown` or `NodeRebooted`.
     pub reason: String,
     /// The termination message.
     pub message: String,
-    /// When it started.
-    pub started_at: Moment,
-    /// When it ended.
-    pub finished_at: Moment,
+    pub started_at: UnixMillis,
+    pub finished_at: UnixMillis,
 }
 
 impl Observed {
-    /// The pod's addresses.
     pub fn addresses(&self) -> Option<Addresses> {
         self.address.map(|first| Addresses { first, v6: self.address_v6 })
     }
 
-    /// Notes when the pod was first seen, and first seen to leave.
-    pub fn notice(&mut self, desired: &Desired, now: Moment) {
+    /// Records when the pod was first seen, and when it was first seen terminating.
+    pub fn record_seen(&mut self, desired: &Desired, now: UnixMillis) {
         self.first_seen.get_or_insert(now);
-        if desired.is_leaving() {
+        if desired.is_terminating() {
             self.leaving_since.get_or_insert(now);
         }
     }
 
-    /// Has ended containers wait for no longer than this until they are started again.
-    pub fn shorten_back_off(&mut self, longest: Duration) {
-        self.containers.values_mut().for_each(|record| record.back_off.shorten(longest));
+    /// Caps the restart back-off of all containers at `max`.
+    pub fn shorten_back_off(&mut self, max: Duration) {
+        self.containers.values_mut().for_each(|record| record.back_off.cap(max));
     }
 
-    /// Whether any container runs. The pod's init does not count: it goes with the sandbox.
+    /// Whether any container is running. The pod's init process does not count, because it is removed with the sandbox.
     pub fn any_running(&self) -> bool {
         self.containers.iter().any(|(name, record)| name != INIT && record.running().is_some())
     }
 
-    /// Why the node makes the pod go, if it does: a word and a sentence.
-    pub fn departure(&self) -> Option<(&str, &str)> {
-        let rejected = self.rejection.as_ref().map(|why| (why.reason.as_str(), why.message.as_str()));
-        let evicted = || self.eviction.as_deref().map(|why| ("Evicted", why));
+    /// Returns the status reason and message if the node has rejected, evicted or shut down the pod.
+    pub fn termination_reason(&self) -> Option<(&str, &str)> {
+        let rejected = self.rejection.as_ref().map(|cause| (cause.reason.as_str(), cause.message.as_str()));
+        let evicted = || self.eviction.as_deref().map(|cause| ("Evicted", cause));
         rejected.or_else(evicted).or_else(|| self.shutdown?.reason())
     }
 
-    /// Whether the pod was not let in.
-    pub fn is_refused(&self) -> bool {
-        self.rejection.is_some() || self.shutdown == Some(Leaving::Refused)
+    /// Whether the pod was not admitted.
+    pub fn is_rejected(&self) -> bool {
+        self.rejection.is_some() || self.shutdown == Some(ShutdownState::Refused)
     }
 
-    /// Whether the pod's runtime keeps its containers in a sandbox, which is the init's.
+    /// Whether the pod's runtime runs its containers in its own sandbox, which belongs to the init process.
     pub fn has_runtime_sandbox(&self) -> bool {
         self.runtime.as_ref().is_some_and(|runtime| runtime.handler.has_sandbox())
     }
 
-    /// What is known of a container; of one never seen, that it waits.
+    /// Returns a container's record. An unknown container is reported as waiting.
     pub fn container(&self, name: &str) -> &ContainerRecord {
         static UNKNOWN: std::sync::LazyLock<ContainerRecord> = std::sync::LazyLock::new(ContainerRecord::default);
         self.containers.get(name).unwrap_or(&UNKNOWN)
@@ -292,7 +280,6 @@ impl Observed {
 }
 
 impl ContainerRecord {
-    /// The running instance.
     pub fn running(&self) -> Option<&Running> {
         match &self.phase {
             ContainerPhase::Running(running) => Some(running),
@@ -300,7 +287,7 @@ impl ContainerRecord {
         }
     }
 
-    /// The end of the newest instance, if it has ended.
+    /// Returns the exit of the latest instance, if it has exited.
     pub fn exit(&self) -> Option<&Exit> {
         match &self.phase {
             ContainerPhase::Exited(exit) => Some(exit),
@@ -308,17 +295,16 @@ impl ContainerRecord {
         }
     }
 
-    /// The runtime's identifier of the newest instance.
+    /// Returns the runtime's ID of the latest instance.
     pub fn instance_id(&self) -> Option<&String> {
         self.running().map(|running| &running.id).or_else(|| self.exit().map(|exit| &exit.id))
     }
 
-    /// How often the container was restarted.
     pub fn restart_count(&self) -> u32 {
         self.starts.saturating_sub(1)
     }
 
-    /// One probe's course.
+    /// Returns the state of one probe.
     pub fn probe(&self, kind: ProbeKind) -> ProbeRun {
         self.probes.get(&kind).copied().unwrap_or_default()
     }

@@ -1,47 +1,49 @@
 //! How a pod survives a shutdown or reboot of its node.
 //!
-//! At an orderly shutdown its containers are stopped with their grace period, but the pod is only suspended: it keeps its phase and its
-//! volumes, and the next agent starts the containers again. Neither that nor a power failure counts as a crash.
+//! In a graceful shutdown its containers are stopped with their grace period, but the pod is only suspended: it retains
+//! its phase and its volumes, and the next agent restarts the containers. Neither that nor a power failure counts as a
+//! crash.
 
 use k8s_openapi::api::core::v1::PodSpec;
 
 use super::observed::{ContainerPhase, ContainerRecord, Observed};
-use crate::moment::Moment;
-use crate::restart::{BackOff, RestartPolicy};
-use crate::shutdown::Leaving;
+use crate::pod::shutdown::ShutdownState;
+use crate::pod_spec::restart::{BackOff, RestartPolicy};
+use crate::unix_millis::UnixMillis;
 
-/// What the status of a container says of an end that the container did not cause.
+/// The status reason and message for an exit that the container did not cause.
 #[derive(Clone, Copy)]
-pub(super) struct EndCause {
+pub(super) struct ExitCause {
     pub(super) reason: &'static str,
     pub(super) message: &'static str,
 }
 
-pub(super) const LOST: EndCause = EndCause {
+pub(super) const LOST: ExitCause = ExitCause {
     reason: "ContainerStatusUnknown",
     message: "The container could not be located when the node came back.",
 };
-pub(super) const REBOOTED: EndCause =
-    EndCause { reason: "NodeRebooted", message: "The node rebooted while the container was running." };
-const SHUT_DOWN: EndCause =
-    EndCause { reason: "NodeShutdown", message: "The container was stopped for a shutdown or reboot of the node." };
+pub(super) const REBOOTED: ExitCause =
+    ExitCause { reason: "NodeRebooted", message: "The node rebooted while the container was running." };
+const SHUT_DOWN: ExitCause =
+    ExitCause { reason: "NodeShutdown", message: "The container was stopped for a shutdown or reboot of the node." };
 
 impl Observed {
     /// Stops the containers by `deadline`, and starts none until the pod is adopted by the next agent.
-    pub(super) fn suspend(&mut self, deadline: Moment) {
-        self.shutdown = self.shutdown.or(Some(Leaving::Begun));
+    pub(super) fn suspend(&mut self, deadline: UnixMillis) {
+        self.shutdown = self.shutdown.or(Some(ShutdownState::Begun));
         self.suspension_due = Some(deadline);
     }
 
-    /// Whether this container still runs, and has been asked to stop for the suspension.
+    /// Whether this container is still running and is being stopped for the suspension.
     pub(super) fn is_suspending(&self, name: &str) -> bool {
         self.suspension_due.is_some() && self.container(name).running().is_some_and(|running| running.stop.is_some())
     }
 }
 
 impl ContainerRecord {
-    /// Marks the instance, if it has just ended. A program that exits with 0 on SIGTERM has not finished its work, so it runs again.
-    pub(super) fn note_suspension(&mut self, spec: &PodSpec, name: &str) {
+    /// Marks an instance that has just exited as stopped by the shutdown. A process that exits with 0 on SIGTERM has
+    /// not finished its work, so it is restarted too.
+    pub(super) fn record_suspension(&mut self, spec: &PodSpec, name: &str) {
         let ContainerPhase::Exited(exit) = &mut self.phase else { return };
         exit.reason = SHUT_DOWN.reason.to_owned();
         if exit.message.is_empty() {

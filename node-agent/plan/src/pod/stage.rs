@@ -1,81 +1,83 @@
-//! Where in its life a pod is.
+//! Derives a pod's lifecycle stage.
 
 use std::time::Duration;
 
-use super::action::{Desired, StopCause};
+use super::action::StopCause;
 use super::observed::{Observed, Preparation};
-use super::phase::is_over;
-use crate::moment::Moment;
-use crate::restart::is_sidecar;
+use super::phase::is_terminal;
+pub use crate::compat::deprecated_pod_stage_aliases::*;
+use crate::desired::Desired;
+use crate::pod_spec::restart::is_sidecar;
+use crate::unix_millis::UnixMillis;
 
-/// The stages of a pod's life on its node.
+/// The stages of a pod's lifecycle on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stage {
-    /// Volumes or sandbox are missing.
+pub enum PodStage {
+    /// The volumes or the sandbox are not ready.
     Preparing,
-    /// Init containers run, one after the other.
+    /// Init containers are running, one after another.
     Initialising,
-    /// The main containers run.
+    /// The regular containers are running.
     Running,
     /// Containers are being stopped.
     Stopping(StopCause),
-    /// Nothing runs; sandbox and volumes are still there.
+    /// Nothing is running, but the sandbox and volumes still exist.
     Releasing,
-    /// Nothing is left but the record and the logs.
+    /// Only the stored state and the logs remain.
     Released,
-    /// The object is gone too.
+    /// The pod object has been removed too.
     Forgotten,
 }
 
-/// The stage that follows from what is desired and observed.
-pub fn stage(desired: &Desired, observed: &Observed, now: Moment) -> Stage {
+/// Derives the stage from the desired and observed state.
+pub fn stage(desired: &Desired, observed: &Observed, now: UnixMillis) -> PodStage {
     let Some(cause) = stop_cause(desired, observed, now) else {
         return running_stage(desired, observed);
     };
     let is_prepared = [&observed.sandbox, &observed.volumes].into_iter().any(|part| *part != Preparation::Absent);
     let released = !is_prepared && !observed.has_mounts && observed.places.is_empty();
     match (observed.any_running(), released, desired.removed) {
-        (true, _, _) => Stage::Stopping(cause),
-        (false, false, _) => Stage::Releasing,
-        (false, true, false) => Stage::Released,
-        (false, true, true) => Stage::Forgotten,
+        (true, _, _) => PodStage::Stopping(cause),
+        (false, false, _) => PodStage::Releasing,
+        (false, true, false) => PodStage::Released,
+        (false, true, true) => PodStage::Forgotten,
     }
 }
 
-fn running_stage(desired: &Desired, observed: &Observed) -> Stage {
+fn running_stage(desired: &Desired, observed: &Observed) -> PodStage {
     let prepared = observed.sandbox == Preparation::Ready && observed.volumes == Preparation::Ready;
     match (prepared, observed.is_initialized(desired.spec())) {
-        (false, _) => Stage::Preparing,
-        (true, false) => Stage::Initialising,
-        (true, true) => Stage::Running,
+        (false, _) => PodStage::Preparing,
+        (true, false) => PodStage::Initialising,
+        (true, true) => PodStage::Running,
     }
 }
 
-/// Why the pod is to stop, if it is.
-pub fn stop_cause(desired: &Desired, observed: &Observed, now: Moment) -> Option<StopCause> {
+/// Returns why the pod must stop, if it must.
+pub fn stop_cause(desired: &Desired, observed: &Observed, now: UnixMillis) -> Option<StopCause> {
     if desired.removed {
         return Some(StopCause::Removed);
     }
-    if desired.is_leaving() {
+    if desired.is_terminating() {
         return Some(StopCause::Deleted);
     }
-    if is_over(&desired.pod) || observed.is_finished(desired.spec()) {
+    if is_terminal(&desired.pod) || observed.is_finished(desired.spec()) {
         return Some(StopCause::Finished);
     }
-    if observed.departure().is_some() {
+    if observed.termination_reason().is_some() {
         return Some(StopCause::Evicted);
     }
     deadline(desired, observed).is_some_and(|deadline| deadline <= now).then_some(StopCause::DeadlineExceeded)
 }
 
-/// When `activeDeadlineSeconds` passes.
-pub fn deadline(desired: &Desired, observed: &Observed) -> Option<Moment> {
+/// Returns when `activeDeadlineSeconds` expires.
+pub fn deadline(desired: &Desired, observed: &Observed) -> Option<UnixMillis> {
     let seconds = u64::try_from(desired.spec().active_deadline_seconds?).ok()?;
     Some(observed.first_seen?.after(Duration::from_secs(seconds)))
 }
 
-/// Whether the pod was still active when `activeDeadlineSeconds` passed, whatever its containers made of that.
-pub fn is_overdue(desired: &Desired, observed: &Observed, now: Moment) -> bool {
+/// Whether the pod was still active when `activeDeadlineSeconds` expired, regardless of how its containers then exited.
+pub fn is_overdue(desired: &Desired, observed: &Observed, now: UnixMillis) -> bool {
     let spec = desired.spec();
     let init = spec.init_containers.iter().flatten().filter(|container| !is_sidecar(container));
     let exits = init.chain(&spec.containers).filter_map(|container| observed.container(&container.name).exit());

@@ -1,42 +1,43 @@
-//! The PodStatus that users see.
+//! Builds the PodStatus that users see.
 
 use k8s_openapi::api::core::v1::{
     Container, ContainerState, ContainerStateRunning, ContainerStateTerminated, ContainerStateWaiting, ContainerStatus,
     ContainerUser, HostIP, LinuxContainerUser, PodIP, PodStatus, VolumeMount, VolumeMountStatus,
 };
 
-use super::action::Desired;
 use super::conditions::conditions;
 use super::crashes::CRASH_LOOP;
-use super::ephemeral;
 use super::observed::{ContainerPhase, ContainerRecord, Exit, Observed, Preparation};
-use super::phase::{Phase, is_over, phase};
-use super::processes::hindrance;
-use super::stage::{Stage, is_overdue, stage};
-use crate::addresses::Addresses;
-use crate::image::normalize;
-use crate::moment::Moment;
+use super::phase::{Phase, is_terminal, phase};
+use super::pid_namespace::waiting_message;
+use super::stage::{PodStage, is_overdue, stage};
+use crate::container::security::User;
+use crate::desired::Desired;
+use crate::images::normalize;
+use crate::network::addresses::Addresses;
+use crate::pod_spec::ephemeral;
+use crate::pod_spec::restart::{RestartPolicy, is_sidecar};
 use crate::resources::qos_class;
-use crate::restart::{RestartPolicy, is_sidecar};
-use crate::security::User;
+use crate::unix_millis::UnixMillis;
 
-/// Derives the status. `previous` is the status derived before it, for the conditions' transition times.
+/// Derives the status. `previous` is the last derived status, which supplies the conditions' transition times.
 pub fn status(
     desired: &Desired,
     observed: &Observed,
     previous: Option<&PodStatus>,
     host: Addresses,
-    now: Moment,
+    now: UnixMillis,
 ) -> PodStatus {
     let spec = desired.spec();
     let phase = phase(desired, observed, now);
-    let goes_on = matches!(stage(desired, observed, now), Stage::Preparing | Stage::Initialising | Stage::Running);
-    let view = View { desired, observed, goes_on: goes_on && observed.suspension_due.is_none() };
+    let may_restart =
+        matches!(stage(desired, observed, now), PodStage::Preparing | PodStage::Initialising | PodStage::Running);
+    let builder = StatusBuilder { desired, observed, may_restart: may_restart && observed.suspension_due.is_none() };
     let init = spec.init_containers.iter().flatten();
-    let init = init.map(|container| view.container(container, RestartPolicy::of_init_container(spec, container)));
+    let init = init.map(|container| builder.container(container, RestartPolicy::of_init_container(spec, container)));
     let main = spec.containers.iter();
-    let main = main.map(|container| view.container(container, RestartPolicy::of_container(spec, container)));
-    let ephemeral = ephemeral::containers(spec).map(|container| view.ephemeral(&container));
+    let main = main.map(|container| builder.container(container, RestartPolicy::of_container(spec, container)));
+    let ephemeral = ephemeral::containers(spec).map(|container| builder.ephemeral(&container));
     let previous = previous.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
     let (reason, message) = reason(desired, observed, phase, now);
     PodStatus {
@@ -49,8 +50,8 @@ pub fn status(
         host_ips: Some(host.all().map(|address| HostIP { ip: address.to_string() }).collect()),
         pod_ip: observed.address.map(|address| address.to_string()),
         pod_ips: observed.addresses().map(|pod| pod.all().map(|address| PodIP { ip: address.to_string() }).collect()),
-        start_time: observed.first_seen.map(Moment::time),
-        qos_class: Some(qos_class(spec).word().to_owned()),
+        start_time: observed.first_seen.map(UnixMillis::time),
+        qos_class: Some(qos_class(spec).as_str().to_owned()),
         observed_generation: desired.pod.metadata.generation,
         reason,
         message,
@@ -58,12 +59,12 @@ pub fn status(
     }
 }
 
-fn reason(desired: &Desired, observed: &Observed, phase: Phase, now: Moment) -> (Option<String>, Option<String>) {
-    if let Some(status) = desired.pod.status.as_ref().filter(|_| is_over(&desired.pod)) {
+fn reason(desired: &Desired, observed: &Observed, phase: Phase, now: UnixMillis) -> (Option<String>, Option<String>) {
+    if let Some(status) = desired.pod.status.as_ref().filter(|_| is_terminal(&desired.pod)) {
         return (status.reason.clone(), status.message.clone());
     }
-    if let Some((reason, why)) = observed.departure().filter(|_| phase == Phase::Failed) {
-        return (Some(reason.to_owned()), Some(why.to_owned()));
+    if let Some((reason, termination_message)) = observed.termination_reason().filter(|_| phase == Phase::Failed) {
+        return (Some(reason.to_owned()), Some(termination_message.to_owned()));
     }
     if phase == Phase::Failed && is_overdue(desired, observed, now) {
         let message = "Pod was active on the node longer than the specified deadline".to_owned();
@@ -76,20 +77,21 @@ fn reason(desired: &Desired, observed: &Observed, phase: Phase, now: Moment) -> 
     (None, blocked)
 }
 
-struct View<'a> {
+struct StatusBuilder<'a> {
     desired: &'a Desired,
     observed: &'a Observed,
-    /// Whether containers of the pod may be started again.
-    goes_on: bool,
+    /// Whether the pod's containers may be restarted.
+    may_restart: bool,
 }
 
-impl View<'_> {
+impl StatusBuilder<'_> {
     fn container(&self, container: &Container, policy: RestartPolicy) -> ContainerStatus {
         let record = self.observed.container(&container.name);
         let back_off = record.back_off_for(container);
-        // The first time nothing is waited for.
-        let waits = |exit: &Exit| policy.restarts(container, exit.code) && !back_off.delay(exit.finished_at).is_zero();
-        let restarting = self.goes_on && record.exit().is_some_and(waits);
+        // The first restart has no back-off.
+        let is_backing_off =
+            |exit: &Exit| policy.restarts(container, exit.code) && !back_off.delay(exit.finished_at).is_zero();
+        let restarting = self.may_restart && record.exit().is_some_and(is_backing_off);
         let is_init = self.desired.spec().init_containers.iter().flatten().any(|init| init.name == container.name);
         let completed = is_init && !is_sidecar(container) && record.exit().is_some_and(|exit| exit.code == 0);
         ContainerStatus {
@@ -104,25 +106,25 @@ impl View<'_> {
             last_state: Some(last_state(record, restarting)),
             resources: self.observed.allocation.resources(&container.name, record.running()),
             allocated_resources: self.observed.allocation.granted_requests(&container.name),
-            user: record.shown.user.as_ref().map(shown_user),
+            user: record.shown.user.as_ref().map(user_status),
             volume_mounts: mounts(container, record),
             ..ContainerStatus::default()
         }
     }
 
-    /// What the newest instance runs, whatever the next one will.
+    /// Returns the image of the running instance, even if the next one will use another.
     fn image<'b>(&self, container: &'b Container, record: &'b ContainerRecord) -> &'b str {
-        let own = record.image.as_deref().filter(|_| record.running().is_some());
-        own.or(container.image.as_deref()).unwrap_or_default()
+        let running_image = record.image.as_deref().filter(|_| record.running().is_some());
+        running_image.or(container.image.as_deref()).unwrap_or_default()
     }
 
-    /// What containers wait for that have never been tried.
-    fn waits_for(&self) -> &'static str {
+    /// Returns the waiting reason for containers whose start has not been attempted yet.
+    fn initial_waiting_reason(&self) -> &'static str {
         let init = self.desired.spec().init_containers.as_deref().unwrap_or_default();
         if init.is_empty() { "ContainerCreating" } else { "PodInitializing" }
     }
 
-    /// Nobody asks whether it is ready.
+    /// Ephemeral containers never report readiness.
     fn ephemeral(&self, container: &Container) -> ContainerStatus {
         ContainerStatus { ready: false, started: None, ..self.container(container, RestartPolicy::Never) }
     }
@@ -136,9 +138,10 @@ impl View<'_> {
             ContainerPhase::Exited(exit) if restarting => self.crash_loop(container, record, exit),
             ContainerPhase::Exited(exit) => terminated(exit),
             ContainerPhase::Waiting(Some(failure)) => waiting(&failure.reason, &failure.message),
-            ContainerPhase::Waiting(None) => {
-                waiting(self.waits_for(), &hindrance(self.desired.spec(), self.observed, &container.name))
-            }
+            ContainerPhase::Waiting(None) => waiting(
+                self.initial_waiting_reason(),
+                &waiting_message(self.desired.spec(), self.observed, &container.name),
+            ),
         }
     }
 
@@ -156,7 +159,7 @@ impl View<'_> {
     }
 }
 
-/// Of a container that an older agent started only the digest of its image's configuration is known.
+/// For a container that an older agent started, only the image's config digest is known.
 fn image_id(record: &ContainerRecord) -> &str {
     if record.shown.image.is_empty() { &record.image_id } else { &record.shown.image }
 }
@@ -167,18 +170,18 @@ fn container_id(record: &ContainerRecord) -> Option<String> {
     Some(format!("containerd://{id}"))
 }
 
-fn shown_user(user: &User) -> ContainerUser {
+fn user_status(user: &User) -> ContainerUser {
     let groups = user.additional.iter().copied().map(i64::from).collect();
     let linux = LinuxContainerUser { uid: user.uid.into(), gid: user.gid.into(), supplemental_groups: Some(groups) };
     ContainerUser { linux: Some(linux) }
 }
 
-/// Those of a container that was started. Of read-only ones it says whether all that is mounted below them is so too.
+/// Returns the mount statuses of a container that has been started, including whether read-only mounts are recursive.
 fn mounts(container: &Container, record: &ContainerRecord) -> Option<Vec<VolumeMountStatus>> {
     let mounts = container.volume_mounts.as_ref().filter(|_| record.starts > 0)?;
     let recursion = |mount: &VolumeMount| {
-        let wanted = mount.recursive_read_only.as_deref().unwrap_or("Disabled") != "Disabled";
-        let recursive = if wanted { record.shown.recursive_read_only? } else { false };
+        let is_requested = mount.recursive_read_only.as_deref().unwrap_or("Disabled") != "Disabled";
+        let recursive = if is_requested { record.shown.recursive_read_only? } else { false };
         Some(if recursive { "Enabled" } else { "Disabled" }.to_owned())
     };
     let status = |mount: &VolumeMount| {

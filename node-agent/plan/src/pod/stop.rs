@@ -1,74 +1,91 @@
-//! Stopping containers: who first, with how much grace, and what next for each.
+//! Stops containers: determines the order, the grace period, and the next step for each.
 //!
-//! Main, init and ephemeral containers stop together. Sidecars follow when those have ended, the last one first, in the time that is left.
-//! Each container gets its `preStop` hook, then SIGTERM, and at its deadline SIGKILL. If the hook, or the containers before a sidecar, have
-//! taken all the time, SIGTERM comes at the deadline, and SIGKILL a little later.
+//! Regular, init and ephemeral containers stop together. Sidecars follow in reverse order once those have exited,
+//! within the remaining time. Each container gets its `preStop` hook, then SIGTERM, and SIGKILL at its deadline. If the
+//! hook, or the containers before a sidecar, use up the grace period, SIGTERM is sent at the deadline and SIGKILL
+//! shortly after.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 
-use super::action::{Action, Desired, Signal, StopCause};
-use super::ephemeral;
-use super::event::container_of;
+use super::action::{PodAction, Signal, StopCause};
 use super::observed::{Observed, Running, StopStep};
-use crate::moment::Moment;
-use crate::probe::ProbeKind;
-use crate::restart::is_sidecar;
-use crate::shutdown::Leaving;
+pub use crate::compat::deprecated_pod_stop_aliases::*;
+use crate::container::probe::ProbeKind;
+use crate::desired::Desired;
+use crate::pod::shutdown::ShutdownState;
+use crate::pod_spec::ephemeral;
+use crate::pod_spec::lookup::container_of;
+use crate::pod_spec::restart::is_sidecar;
+use crate::unix_millis::UnixMillis;
 
-/// Grace of a pod that names none.
+/// The default `terminationGracePeriodSeconds`.
 const DEFAULT_GRACE: Duration = Duration::from_secs(30);
-/// Grace when the object is already gone: its name may be in use elsewhere.
+/// The grace period if the pod object is already removed. It is short, because the name may be in use elsewhere.
 const REMOVED_GRACE: Duration = Duration::from_secs(2);
-/// Who is asked to end has at least this long to do so.
-const LEAST: Duration = Duration::from_secs(2);
-/// A kill that shows no effect is repeated after this.
-const KILL_AGAIN: Duration = Duration::from_secs(5);
+/// The minimum time between SIGTERM and SIGKILL.
+const MIN_GRACE: Duration = Duration::from_secs(2);
+/// A SIGKILL that has no effect is repeated after this time.
+const KILL_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What to do next for a container that is to stop, and when to ask again. Without a deadline it is killed at once.
-pub fn next(container: &Container, running: &Running, cause: StopCause, deadline: Option<Moment>, now: Moment) -> Next {
+/// Returns the next step for stopping a container. Without a deadline, the container is killed immediately.
+pub fn next(
+    container: &Container,
+    running: &Running,
+    cause: StopCause,
+    deadline: Option<UnixMillis>,
+    now: UnixMillis,
+) -> NextStopStep {
     let stop = running.stop.as_ref();
     let cause = stop.map_or(cause, |stop| stop.cause.clone());
-    let at_once = deadline.is_none();
+    let is_immediate = deadline.is_none();
     let deadline = stop.map(|stop| stop.deadline).into_iter().chain(deadline).min().unwrap_or(now);
     let is_late = now >= deadline;
-    let signal = |signal: Signal, deadline: Moment| {
-        Next::Act(Action::Signal { container: container.name.clone(), cause: cause.clone(), signal, deadline })
+    let signal = |signal: Signal, deadline: UnixMillis| {
+        NextStopStep::Act(PodAction::Signal {
+            container: container.name.clone(),
+            cause: cause.clone(),
+            signal,
+            deadline,
+        })
     };
     match stop.map(|stop| stop.step) {
-        Some(StopStep::Killed(at)) if now < at.after(KILL_AGAIN) => Next::Wait(at.after(KILL_AGAIN)),
-        Some(StopStep::Killed(_)) => signal(Signal::Kill, deadline),
-        _ if at_once => signal(Signal::Kill, now),
-        Some(StopStep::Terminating) => {
-            let least = stop.and_then(|stop| stop.asked_at).map(|at| at.after(LEAST));
-            let end = least.map_or(deadline, |least| least.max(deadline));
-            if now >= end { signal(Signal::Kill, end) } else { Next::Wait(end) }
+        Some(StopStep::Killed(at)) if now < at.after(KILL_RETRY_INTERVAL) => {
+            NextStopStep::Wait(at.after(KILL_RETRY_INTERVAL))
         }
-        // It was given no time; only for a sidecar others may have taken it.
+        Some(StopStep::Killed(_)) => signal(Signal::Kill, deadline),
+        _ if is_immediate => signal(Signal::Kill, now),
+        Some(StopStep::Terminating) => {
+            let earliest = stop.and_then(|stop| stop.asked_at).map(|at| at.after(MIN_GRACE));
+            let end = earliest.map_or(deadline, |earliest| earliest.max(deadline));
+            if now >= end { signal(Signal::Kill, end) } else { NextStopStep::Wait(end) }
+        }
+        // The container was given no grace period. Only a sidecar can be late because other containers used up the
+        // time.
         None if is_late && !is_sidecar(container) => signal(Signal::Kill, deadline),
         None if !is_late && has_pre_stop(container) => {
-            Next::Act(Action::PreStop { container: container.name.clone(), cause, deadline })
+            NextStopStep::Act(PodAction::PreStop { container: container.name.clone(), cause, deadline })
         }
-        Some(StopStep::PreStop) if !is_late => Next::Wait(deadline),
+        Some(StopStep::PreStop) if !is_late => NextStopStep::Wait(deadline),
         None | Some(StopStep::PreStop | StopStep::PreStopDone) => signal(Signal::Terminate, deadline),
     }
 }
 
 /// The next step of stopping a container.
-pub enum Next {
-    /// Do this now.
-    Act(Action),
-    /// Ask again then.
-    Wait(Moment),
+pub enum NextStopStep {
+    /// Execute this action now.
+    Act(PodAction),
+    /// Plan again at this time.
+    Wait(UnixMillis),
 }
 
 fn has_pre_stop(container: &Container) -> bool {
     container.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.pre_stop.is_some())
 }
 
-/// The containers that may be stopped now, of a pod that is to stop.
+/// Returns the containers of a stopping pod that may be stopped now.
 pub fn order<'a>(desired: &'a Desired, observed: &Observed) -> Vec<Cow<'a, Container>> {
     let spec = desired.spec();
     let running = |container: &Container| observed.container(&container.name).running().is_some();
@@ -83,10 +100,10 @@ pub fn order<'a>(desired: &'a Desired, observed: &Observed) -> Vec<Cow<'a, Conta
     last.into_iter().map(Cow::Borrowed).collect()
 }
 
-/// When the containers of a pod that is to stop are killed; absent: at once.
-pub fn pod_deadline(desired: &Desired, observed: &Observed, cause: &StopCause, now: Moment) -> Option<Moment> {
+/// Returns when the containers of a stopping pod are killed; `None` means immediately.
+pub fn pod_deadline(desired: &Desired, observed: &Observed, cause: &StopCause, now: UnixMillis) -> Option<UnixMillis> {
     if observed.eviction.is_some() && observed.eviction_due.is_none() {
-        // What the node lacks, it lacks now, whatever the pod was being stopped for.
+        // A hard eviction must free resources now, whatever the pod was already being stopped for.
         return None;
     }
     let since = observed.leaving_since.unwrap_or(now);
@@ -101,20 +118,20 @@ pub fn pod_deadline(desired: &Desired, observed: &Observed, cause: &StopCause, n
         | StopCause::Resized
         | StopCause::OtherImage => now.after(grace(desired.spec())),
     };
-    let of_shutdown = match observed.shutdown {
-        Some(Leaving::Due(latest)) => Some(latest),
+    let shutdown_deadline = match observed.shutdown {
+        Some(ShutdownState::Due(latest)) => Some(latest),
         _ => observed.suspension_due,
     };
-    Some(of_shutdown.into_iter().chain(observed.eviction_due).fold(deadline, Moment::min))
+    Some(shutdown_deadline.into_iter().chain(observed.eviction_due).fold(deadline, UnixMillis::min))
 }
 
-/// When one container, which is to be restarted, is killed.
-pub fn container_deadline(desired: &Desired, container: &str, cause: &StopCause, now: Moment) -> Moment {
-    let of_probe = match cause {
+/// Returns when a single container that is being restarted is killed.
+pub fn container_deadline(desired: &Desired, container: &str, cause: &StopCause, now: UnixMillis) -> UnixMillis {
+    let probe_override = match cause {
         StopCause::Unhealthy(kind) => probe_grace(desired, container, *kind),
         _ => None,
     };
-    now.after(of_probe.unwrap_or_else(|| grace(desired.spec())))
+    now.after(probe_override.unwrap_or_else(|| grace(desired.spec())))
 }
 
 fn probe_grace(desired: &Desired, container: &str, kind: ProbeKind) -> Option<Duration> {
@@ -123,7 +140,7 @@ fn probe_grace(desired: &Desired, container: &str, kind: ProbeKind) -> Option<Du
     Some(Duration::from_secs(u64::try_from(probe.termination_grace_period_seconds?).ok()?))
 }
 
-/// How long a pod may take to end.
+/// Returns the pod's termination grace period.
 pub(super) fn grace(spec: &PodSpec) -> Duration {
     let seconds = spec.termination_grace_period_seconds;
     seconds.map_or(DEFAULT_GRACE, |seconds| Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))

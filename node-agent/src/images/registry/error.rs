@@ -1,129 +1,99 @@
-//! Why an image cannot be fetched, in words for whoever runs the pod.
+//! Image pull errors, worded for the pod's owner.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use xebec_node_plan::registry::config::ConfigError;
-use xebec_node_plan::registry::keyring::KeyringError;
-use xebec_node_plan::registry::origin::Refusal;
+use xebec_node_plan::images::registry::config::ConfigError;
+use xebec_node_plan::images::registry::keyring::KeyringError;
+use xebec_node_plan::images::registry::origin::ReferralError;
 use xebec_proto::tls::TlsError;
 
 use crate::containerd::RuntimeError;
-use crate::images::OwnImageError;
+use crate::images::BuiltinImageError;
 
-/// An image cannot be fetched.
+/// An error pulling an image.
 #[derive(Debug, thiserror::Error)]
 pub enum PullError {
-    /// A file about registries says something that cannot be meant.
+    /// A registry configuration file is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// Such a file cannot be read.
+    /// A registry configuration file cannot be read.
     #[error("cannot read {path}")]
     File {
-        /// Which one.
         path: PathBuf,
-        /// Why not.
         #[source]
         source: std::io::Error,
     },
     /// The node's own credentials cannot be read.
     #[error("{path}: {reason}")]
-    Credentials {
-        /// In which file.
-        path: PathBuf,
-        /// Why not.
-        reason: KeyringError,
-    },
+    Credentials { path: PathBuf, reason: KeyringError },
     /// A certificate or key cannot be used.
-    #[error("cannot use the certificates that the configuration of {server} names")]
+    #[error("cannot use the certificates configured for {server}")]
     Tls {
-        /// For which server.
         server: String,
-        /// Why not.
         #[source]
         source: TlsError,
     },
-    /// Nobody may be asked.
+    /// The registry has no usable endpoint.
     #[error("no server is configured for {0}")]
     NoServer(String),
-    /// A server is not asked, whoever named it.
-    #[error("{url} is not asked: {reason}")]
-    Refused {
-        /// Its URL.
-        url: String,
-        /// Why not.
-        reason: Refusal,
-    },
-    /// No connection, or it broke.
+    /// Connecting to this server is not allowed, regardless of where its URL came from.
+    #[error("refusing to connect to {url}: {reason}")]
+    Refused { url: String, reason: ReferralError },
+    /// The connection failed or broke.
     #[error("cannot reach {url}")]
     Unreachable {
-        /// What was asked for.
         url: String,
-        /// Why not.
         #[source]
         source: reqwest::Error,
     },
-    /// A server says nothing.
+    /// The server did not respond in time.
     #[error("{url}: no answer within {after:?}")]
-    Silent {
-        /// What was asked for.
-        url: String,
-        /// For so long.
-        after: Duration,
-    },
-    /// There is no such thing.
+    Silent { url: String, after: Duration },
+    /// The server responded with 404.
     #[error("{0}: not found")]
     NotFound(String),
-    /// The server does not give it to us.
+    /// The server denied access.
     #[error("{url}: pull access denied, repository does not exist or may require authorization{said}")]
     Denied {
-        /// What was asked for.
         url: String,
-        /// Its reason, after a colon.
+        /// The server's error message, prefixed with a colon.
         said: String,
     },
-    /// The server fails.
+    /// The server responded with an unexpected status.
     #[error("{url}: unexpected status {status}{said}")]
     Status {
-        /// What was asked for.
         url: String,
-        /// The HTTP status.
         status: u16,
-        /// Its reason, after a colon.
+        /// The server's error message, prefixed with a colon.
         said: String,
-        /// When it wants to be asked again.
+        /// The delay from the `Retry-After` header.
         retry_after: Option<Duration>,
     },
-    /// What came is something else.
+    /// The response is invalid, or is not what was requested.
     #[error("{url}: {problem}")]
-    Content {
-        /// What was asked for.
-        url: String,
-        /// What is wrong with it.
-        problem: String,
-    },
-    /// There is no variant for this machine.
+    Content { url: String, problem: String },
+    /// The image has no manifest for this platform.
     #[error("{image}: no match for platform linux/{architecture}")]
     Platform {
-        /// Which image.
         image: String,
         /// This machine's architecture.
         architecture: &'static str,
     },
-    /// It is to be made of this program, and is not.
+    /// The built-in image could not be built.
     #[error(transparent)]
-    Own(#[from] OwnImageError),
-    /// It could not be stored.
+    Own(#[from] BuiltinImageError),
+    /// The runtime could not store the image.
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
-    /// The agent ends.
-    #[error("the pull was cut short")]
+    /// The pull was interrupted, for example because the agent is stopping.
+    #[error("the pull was interrupted")]
     CutShort,
 }
 
 impl PullError {
-    /// Whether the same question may have another answer in a moment.
-    pub(super) fn may_pass(&self) -> bool {
+    /// Whether a retry may succeed.
+    pub(super) fn is_transient(&self) -> bool {
         match self {
             PullError::Unreachable { .. } | PullError::Silent { .. } | PullError::CutShort => true,
             PullError::Status { status, .. } => *status == 429 || *status == 408 || *status >= 500,

@@ -1,50 +1,52 @@
-//! The node's files about registries. They are read at each pull, so a change counts at once, and whoever waits for an image reads what is
-//! wrong with them.
+//! The node's registry configuration files. They are read on every pull, so changes take effect immediately and errors
+//! in them are reported on the pod that waits for the image.
 
 use std::collections::BTreeSet;
 use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use xebec_node_plan::registry::endpoint::Endpoint;
-use xebec_node_plan::registry::hosts::{endpoints, folders, with_certificates};
-use xebec_node_plan::registry::keyring::Keyring;
-use xebec_node_plan::registry::providers::{self, Provider};
-use xebec_node_plan::registry::registries::Registries;
+use xebec_node_plan::images::registry::endpoint::Endpoint;
+use xebec_node_plan::images::registry::hosts::{config_dirs, endpoints, with_certificates};
+use xebec_node_plan::images::registry::keyring::Keyring;
+use xebec_node_plan::images::registry::providers;
+use xebec_node_plan::images::registry::providers::CredentialProvider;
+use xebec_node_plan::images::registry::registries::Registries;
 
 use super::error::PullError;
 
-/// Where they are. A file that does not exist says nothing.
+/// Paths of the configuration files. A missing file counts as empty.
 #[derive(Clone, Debug)]
 pub struct RegistryFiles {
-    /// Mirrors and credentials, as k3s has them.
+    /// Mirrors and credentials, in the format of k3s.
     pub registries: PathBuf,
-    /// A folder for each registry with a `hosts.toml` or certificates, as containerd has them. It counts before the other file.
+    /// Contains a directory per registry with a `hosts.toml` or certificates, in containerd's format. Takes precedence
+    /// over `registries`.
     pub hosts: PathBuf,
     /// The node's own credentials, as `docker login` writes them.
     pub credentials: PathBuf,
-    /// Whether a registry with mirrors in `registries.yaml` is asked itself when they fail.
+    /// Whether to fall back to the registry itself when its mirrors in `registries.yaml` fail.
     pub default_endpoint: bool,
-    /// Programs that give the node more credentials.
+    /// Credential provider plugins.
     pub providers: Option<ProviderFiles>,
 }
 
-/// Programs that give credentials. These files have to exist.
+/// Paths for credential provider plugins. They must exist.
 #[derive(Clone, Debug)]
 pub struct ProviderFiles {
     /// A `CredentialProviderConfig`, or a directory of several.
     pub config: PathBuf,
-    /// Where the programs are.
+    /// The directory with the plugin binaries.
     pub programs: PathBuf,
 }
 
 impl ProviderFiles {
-    /// The files that say which programs there are.
+    /// Returns the files that configure the providers.
     fn configs(&self) -> Result<Vec<PathBuf>, PullError> {
         if !self.config.is_dir() {
             return Ok(vec![self.config.clone()]);
         }
-        let is_config = |name: &String| [".json", ".yaml", ".yml"].iter().any(|ending| name.ends_with(ending));
-        Ok(names(&self.config)?.iter().filter(|name| is_config(name)).map(|name| self.config.join(name)).collect())
+        let is_config = |name: &String| [".json", ".yaml", ".yml"].iter().any(|extension| name.ends_with(extension));
+        Ok(file_names(&self.config)?.iter().filter(|name| is_config(name)).map(|name| self.config.join(name)).collect())
     }
 }
 
@@ -61,15 +63,15 @@ impl Default for RegistryFiles {
 }
 
 impl RegistryFiles {
-    /// The servers for a registry, in the order in which they are asked.
+    /// Returns a registry's endpoints in the order in which they are tried.
     pub(super) fn endpoints(&self, registry: &str) -> Result<Vec<Endpoint>, PullError> {
-        for folder in folders(registry).iter().map(|name| self.hosts.join(name)) {
-            let path = folder.join("hosts.toml");
+        for dir in config_dirs(registry).iter().map(|name| self.hosts.join(name)) {
+            let path = dir.join("hosts.toml");
             if let Some(text) = read(&path)? {
                 return Ok(endpoints(&path.display().to_string(), &text, registry)?);
             }
-            if let Some(own) = with_certificates(&folder, &names(&folder)?, registry) {
-                return Ok(vec![own]);
+            if let Some(endpoint) = with_certificates(&dir, &file_names(&dir)?, registry) {
+                return Ok(vec![endpoint]);
             }
         }
         Ok(self.registries()?.endpoints(registry, self.default_endpoint))
@@ -80,7 +82,7 @@ impl RegistryFiles {
         Ok(Registries::read(&self.registries.display().to_string(), &text)?)
     }
 
-    /// The node's own credentials.
+    /// Reads the node's own credentials.
     pub(super) fn keyring(&self) -> Result<Keyring, PullError> {
         let mut keyring = Keyring::default();
         if let Some(text) = read(&self.credentials)? {
@@ -90,8 +92,8 @@ impl RegistryFiles {
         Ok(keyring)
     }
 
-    /// The programs that give it more, and where each is.
-    pub(super) fn providers(&self) -> Result<Vec<(PathBuf, Provider)>, PullError> {
+    /// Returns each credential provider with the path of its binary.
+    pub(super) fn providers(&self) -> Result<Vec<(PathBuf, CredentialProvider)>, PullError> {
         let Some(files) = &self.providers else { return Ok(Vec::new()) };
         let mut providers = Vec::new();
         for path in files.configs()? {
@@ -102,22 +104,22 @@ impl RegistryFiles {
         Ok(providers.into_iter().map(|provider| (files.programs.join(&provider.name), provider)).collect())
     }
 
-    /// Looks into the files that hold for all registries, so that what is wrong with them is known before a pod needs them.
+    /// Validates the files that apply to all registries, so that errors are found before a pod needs them.
     pub fn check(&self) -> Result<(), PullError> {
         self.registries()?;
-        for (program, _) in self.providers()? {
-            std::fs::metadata(&program).map_err(|source| PullError::File { path: program, source })?;
+        for (binary, _) in self.providers()? {
+            std::fs::metadata(&binary).map_err(|source| PullError::File { path: binary, source })?;
         }
         self.keyring().map(drop)
     }
 }
 
-/// What a folder holds. One that does not exist holds nothing.
-fn names(folder: &Path) -> Result<BTreeSet<String>, PullError> {
-    let entries = match std::fs::read_dir(folder) {
+/// Returns the file names in a directory. A missing directory counts as empty.
+fn file_names(dir: &Path) -> Result<BTreeSet<String>, PullError> {
+    let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if is_absent(&error) => return Ok(BTreeSet::new()),
-        Err(source) => return Err(PullError::File { path: folder.to_owned(), source }),
+        Err(source) => return Err(PullError::File { path: dir.to_owned(), source }),
     };
     Ok(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect())
 }

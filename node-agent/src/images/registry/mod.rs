@@ -1,28 +1,29 @@
-//! Fetches images from registries.
+//! Pulls images from registries.
 //!
-//! Requests, tokens and redirects are our own, on reqwest: the crate `oci-client` follows whatever place of tokens a registry names, and
-//! knows neither mirrors' paths nor client certificates.
+//! Requests, tokens and redirects are implemented here, on reqwest: the `oci-client` crate contacts any token URL that
+//! a registry names, and supports neither mirror paths nor client certificates.
 //!
 //! ```text
-//! steps::image ─▶ Pulls ─▶ one pull for each image and set of credentials, a bounded number at a time
-//!                            │ Files: which servers, which credentials of the node
-//!                            │ Providers: programs that give it more
-//!                            │ Neighbours: which nodes have the image already
+//! steps::image ─▶ Pulls ─▶ one pull per image and set of credentials, with bounded concurrency
+//!                            │ files: registry endpoints and the node's credentials
+//!                            │ providers: credential provider plugins
+//!                            │ peers: nodes that already have the image
 //!                            ▼
-//!                        Repository ─▶ Server, one after the other: requests, tokens, redirects
+//!                        Repository ─▶ each server in turn: requests, tokens, redirects
 //!                            │ manifest, configuration
 //!                            ▼
-//!                    ImageArchive whose layers are Remote ─▶ Runtime::import, which fetches them as it stores them
+//!                    ImageArchive whose layers are Remote ─▶ Runtime::import, which streams them into the store
 //! ```
 //!
-//! What is fetched is named by its digest, which is checked where it is stored. So nobody has to trust a mirror with more than availability.
+//! Content is fetched by digest, and the digest is verified when it is stored. A mirror therefore only has to be
+//! trusted for availability.
 
 mod authorization;
 mod connection;
 mod error;
 mod files;
 mod layers;
-mod neighbours;
+mod peers;
 mod providers;
 mod pulls;
 mod repository;
@@ -30,52 +31,59 @@ mod server;
 mod slots;
 
 #[cfg(test)]
-pub(crate) mod double;
+pub(crate) mod fake;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use authorization::marks;
-pub use error::PullError;
-pub use files::{ProviderFiles, RegistryFiles};
-pub use neighbours::Neighbours;
-pub(crate) use neighbours::PATH;
-pub use pulls::{Pulled, Pulls};
-
 use std::time::Duration;
 
-/// How patient a pull is.
+pub(crate) use authorization::credential_ids;
+pub use error::PullError;
+pub use files::{ProviderFiles, RegistryFiles};
+pub(crate) use peers::PEER_IMAGES_PATH;
+pub use peers::Peers;
+pub use pulls::{Pulled, Pulls};
+
+pub use crate::compat::deprecated_images_registry_aliases::*;
+
+/// Timeouts and retries of a pull.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
-    /// A server that sends nothing for so long has broken off.
+pub struct PullRetryPolicy {
+    /// A connection that delivers nothing for this long counts as broken.
     pub silence: Duration,
-    /// The pause before the first repetition; each later one is twice as long.
+    /// The delay before the first retry; it doubles with each further one.
     pub pause: Duration,
-    /// So often in a row a server is asked again in vain.
+    /// Maximum number of consecutive retries on one server.
     pub repetitions: u32,
-    /// Bytes a second below which another server is asked; zero: however slow it is.
+    /// In bytes per second. Below this rate the next server is tried; zero disables the limit.
     pub slowest: u64,
 }
 
-impl Default for Patience {
-    /// Half a minute is what slow registries take to find a manifest. With five repetitions a pull outlives the restart of one.
-    fn default() -> Patience {
-        Patience { silence: Duration::from_secs(30), pause: Duration::from_secs(1), repetitions: 5, slowest: 0 }
+impl Default for PullRetryPolicy {
+    /// Slow registries take half a minute to find a manifest. With five retries a pull survives a registry restart.
+    fn default() -> PullRetryPolicy {
+        PullRetryPolicy { silence: Duration::from_secs(30), pause: Duration::from_secs(1), repetitions: 5, slowest: 0 }
     }
 }
 
-impl Patience {
-    /// With nodes of the cluster. What they have is to be had elsewhere, so nobody waits long for them.
-    pub fn with_neighbours() -> Patience {
-        Patience { silence: Duration::from_secs(2), pause: Duration::from_secs(1), repetitions: 0, slowest: 1 << 20 }
+impl PullRetryPolicy {
+    /// The policy for peer nodes. Their content is also available elsewhere, so the timeouts are short.
+    pub fn for_peers() -> PullRetryPolicy {
+        PullRetryPolicy {
+            silence: Duration::from_secs(2),
+            pause: Duration::from_secs(1),
+            repetitions: 0,
+            slowest: 1 << 20,
+        }
     }
 
-    /// Whether so many bytes are too few for this time.
+    /// Whether `bytes` in `time` is below the minimum rate.
     fn is_too_slow(self, bytes: u64, time: Duration) -> bool {
         time > self.silence && bytes < self.slowest.saturating_mul(time.as_secs())
     }
 
-    /// The pause before the `number`th repetition in a row, which is counted from 0.
-    fn pause(self, number: u32) -> Duration {
-        self.pause.saturating_mul(1 << number.min(5))
+    /// Returns the delay before consecutive retry `attempt`, counted from 0.
+    fn backoff(self, attempt: u32) -> Duration {
+        xebec_backoff::delay(self.pause, self.pause.saturating_mul(32), attempt)
     }
 }

@@ -1,71 +1,74 @@
-//! Asks programs of the node for credentials, and keeps what they say for as long as it is good.
+//! Runs kubelet credential provider plugins, and caches their credentials until they expire.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use xebec_node_plan::image::ImageName;
-use xebec_node_plan::registry::keyring::Keyring;
-use xebec_node_plan::registry::providers::{Answer, Provider, UselessAnswer, scopes};
+use xebec_node_host::subprocess;
+use xebec_node_host::subprocess::SubprocessError;
+use xebec_node_plan::images::ImageName;
+use xebec_node_plan::images::registry::keyring::Keyring;
+use xebec_node_plan::images::registry::providers::{
+    CredentialProvider, ProviderResponse, ProviderResponseError, cache_keys,
+};
 
-use crate::program::{self, ProgramError};
+/// The same timeout as the kubelet's.
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The agent's own environment variables may contain a token, so they are not passed on.
+const AGENT_ENV_PREFIX: &[u8] = b"XEBEC_";
 
-/// As long as a kubelet waits.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// The agent's own variables may hold a token.
-const OWN: &[u8] = b"XEBEC_";
-
-/// A program gives no credentials.
+/// An error getting credentials from a provider.
 #[derive(Debug, thiserror::Error)]
 enum ProviderError {
     #[error(transparent)]
-    Program(#[from] ProgramError),
-    #[error("it has failed ({status}): {complaint}")]
-    Failed { status: std::process::ExitStatus, complaint: String },
+    Exec(#[from] SubprocessError),
+    #[error("the provider failed ({status}): {stderr}")]
+    Failed { status: std::process::ExitStatus, stderr: String },
     #[error(transparent)]
-    Answer(#[from] UselessAnswer),
+    Response(#[from] ProviderResponseError),
 }
 
-/// What programs have said, by their names and by what it is for, and until when it is good.
+/// Cached credentials with their expiry, keyed by provider name and scope.
 #[derive(Default)]
-pub(super) struct Providers(Mutex<BTreeMap<(String, String), (Instant, Keyring)>>);
+pub(super) struct CredentialProviders(Mutex<BTreeMap<(String, String), (Instant, Keyring)>>);
 
-impl Providers {
-    /// The credentials that these programs have for an image. One that fails has none: another one may do, or the image may be public.
-    pub(super) async fn keyring(&self, programs: Vec<(PathBuf, Provider)>, image: &ImageName) -> Keyring {
+impl CredentialProviders {
+    /// Returns the providers' credentials for an image. A provider that fails is skipped: another one may suffice, or
+    /// the image may be public.
+    pub(super) async fn keyring(&self, providers: Vec<(PathBuf, CredentialProvider)>, image: &ImageName) -> Keyring {
         let repository = format!("{}/{}", image.registry, image.repository);
         let mut keyring = Keyring::default();
-        for (program, provider) in programs.iter().filter(|(_, provider)| provider.serves(&repository)) {
-            if let Some(kept) = self.kept(provider, &repository) {
-                keyring.join(kept);
+        for (binary, provider) in providers.iter().filter(|(_, provider)| provider.matches(&repository)) {
+            if let Some(cached) = self.cached_keyring(provider, &repository) {
+                keyring.join(cached);
                 continue;
             }
-            match ask(program, provider, &repository).await {
-                Ok(answer) => {
-                    self.keep(provider, &answer);
-                    keyring.join(answer.keyring);
+            match run_provider(binary, provider, &repository).await {
+                Ok(response) => {
+                    self.store(provider, &response);
+                    keyring.join(response.keyring);
                 }
                 Err(error) => {
-                    tracing::warn!(provider = provider.name, image = repository, %error, "a program gives no credentials");
+                    tracing::warn!(provider = provider.name, image = repository, %error, "credential provider returned no credentials");
                 }
             }
         }
         keyring
     }
 
-    fn kept(&self, provider: &Provider, repository: &str) -> Option<Keyring> {
-        let (kept, now) = (self.lock(), Instant::now());
-        let good = |scope| kept.get(&(provider.name.clone(), scope)).filter(|(until, _)| *until > now);
-        scopes(repository).into_iter().find_map(good).map(|(_, keyring)| keyring.clone())
+    fn cached_keyring(&self, provider: &CredentialProvider, repository: &str) -> Option<Keyring> {
+        let (cache, now) = (self.lock(), Instant::now());
+        let unexpired = |scope| cache.get(&(provider.name.clone(), scope)).filter(|(until, _)| *until > now);
+        cache_keys(repository).into_iter().find_map(unexpired).map(|(_, keyring)| keyring.clone())
     }
 
-    fn keep(&self, provider: &Provider, answer: &Answer) {
-        let (mut kept, now) = (self.lock(), Instant::now());
-        kept.retain(|_, (until, _)| *until > now);
-        let until = answer.kept.clone().and_then(|(scope, time)| Some((scope, now.checked_add(time)?)));
+    fn store(&self, provider: &CredentialProvider, response: &ProviderResponse) {
+        let (mut cache, now) = (self.lock(), Instant::now());
+        cache.retain(|_, (until, _)| *until > now);
+        let until = response.kept.clone().and_then(|(scope, time)| Some((scope, now.checked_add(time)?)));
         if let Some((scope, until)) = until {
-            kept.insert((provider.name.clone(), scope), (until, answer.keyring.clone()));
+            cache.insert((provider.name.clone(), scope), (until, response.keyring.clone()));
         }
     }
 
@@ -74,14 +77,19 @@ impl Providers {
     }
 }
 
-/// Clouds' programs find proxies and accounts in the environment, as under a kubelet.
-async fn ask(program: &Path, provider: &Provider, repository: &str) -> Result<Answer, ProviderError> {
-    let mut command = program::command(program);
-    command.envs(std::env::vars_os().filter(|(name, _)| !name.as_encoded_bytes().starts_with(OWN)));
+/// Runs a provider. It inherits the environment, as under the kubelet, because cloud providers' plugins read proxy and
+/// account settings from it.
+async fn run_provider(
+    binary: &Path,
+    provider: &CredentialProvider,
+    repository: &str,
+) -> Result<ProviderResponse, ProviderError> {
+    let mut command = subprocess::command(binary);
+    command.envs(std::env::vars_os().filter(|(name, _)| !name.as_encoded_bytes().starts_with(AGENT_ENV_PREFIX)));
     command.args(&provider.args).envs(provider.env.iter().cloned());
-    let ended = program::run(command, &provider.question(repository), PATIENCE).await?;
-    if !ended.status.success() {
-        return Err(ProviderError::Failed { status: ended.status, complaint: ended.complaint() });
+    let finished = subprocess::run(command, &provider.request(repository), PROVIDER_TIMEOUT).await?;
+    if !finished.status.success() {
+        return Err(ProviderError::Failed { status: finished.status, stderr: finished.stderr_text() });
     }
-    Ok(provider.answer(repository, &ended.output)?)
+    Ok(provider.parse_response(repository, &finished.output)?)
 }

@@ -1,8 +1,8 @@
-//! One server that is asked about one repository: requests, and where it sends us.
+//! Sends requests for one repository to one registry server, and follows its redirects.
 //!
-//! A request goes out as the one before it, at first without credentials. If the server wants to know who asks, each credential for it is
-//! tried, and at last none: with a token for everybody, public images are had although a credential is wrong. A server that we are sent to may
-//! want to know it too; it is shown a token for everybody and no credential.
+//! A request uses the authorization that last succeeded, initially none. If the server requires authentication, each of
+//! its credentials is tried, and finally anonymous access, so that public images can be pulled even with a wrong
+//! credential. A redirect target may require authentication too; it only gets an anonymous token, never a credential.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,293 +13,308 @@ use reqwest::header::{
 };
 use reqwest::{Client, Method, RequestBuilder, Response, Url};
 use serde::Deserialize;
-use xebec_node_plan::image::Access;
-use xebec_node_plan::registry::challenge::challenge;
-use xebec_node_plan::registry::endpoint::Endpoint;
-use xebec_node_plan::registry::origin::Refusal;
+use xebec_node_plan::images::ImageAccess;
+use xebec_node_plan::images::registry::challenge::challenge;
+use xebec_node_plan::images::registry::endpoint::Endpoint;
+use xebec_node_plan::images::registry::origin::ReferralError;
 use xebec_proto::causes::chain;
 
-use super::Patience;
-use super::authorization::{Authorization, Candidate, Keys};
+use super::PullRetryPolicy;
+use super::authorization::{Authorization, CredentialCandidate, PullCredentials};
 use super::connection::{client, origin};
 use super::error::PullError;
 
-/// No more redirects than this are followed; registries need one or two.
-const REDIRECTS: usize = 5;
-/// A whole document may take so many times the longest silence.
-const SILENCES: u32 = 10;
-/// The longest explanation of an error that is read, and as much of it as is passed on.
-const LONGEST_WORD: u64 = 64 << 10;
-const SAID: usize = 200;
+/// Registries need one or two.
+const MAX_REDIRECTS: usize = 5;
+/// The timeout for a whole document, as a multiple of the idle timeout.
+const BODY_TIMEOUT_FACTOR: u32 = 10;
+/// Limits on an error response: the bytes that are read, and the characters that are passed on.
+const MAX_ERROR_BODY_SIZE: u64 = 64 << 10;
+const MAX_ERROR_MESSAGE_CHARS: usize = 200;
 
-/// What is asked.
+/// A request to a registry.
 #[derive(Clone, Debug)]
-pub(super) struct Question {
+pub(super) struct RegistryRequest {
     method: Method,
-    /// Below the repository: `manifests/latest`.
+    /// Relative to the repository: `manifests/latest`.
     path: String,
     headers: HeaderMap,
 }
 
-impl Question {
-    pub(super) fn new(method: Method, path: String) -> Question {
-        Question { method, path, headers: HeaderMap::new() }
+impl RegistryRequest {
+    pub(super) fn new(method: Method, path: String) -> RegistryRequest {
+        RegistryRequest { method, path, headers: HeaderMap::new() }
     }
 
-    /// With the media types that we understand.
-    pub(super) fn accepting(mut self, types: &'static str) -> Question {
+    /// Sets the `Accept` header.
+    pub(super) fn accepting(mut self, types: &'static str) -> RegistryRequest {
         self.headers.insert(ACCEPT, HeaderValue::from_static(types));
         self
     }
 
-    /// For what comes after so many bytes.
-    pub(super) fn beyond(mut self, offset: u64) -> Question {
+    /// Requests the content from `offset` on.
+    pub(super) fn starting_at(mut self, offset: u64) -> RegistryRequest {
         if offset > 0 {
-            let range = HeaderValue::try_from(format!("bytes={offset}-")).expect("letters and digits");
+            let range = HeaderValue::try_from(format!("bytes={offset}-")).expect("the range is a valid header value");
             self.headers.insert(reqwest::header::RANGE, range);
         }
         self
     }
 }
 
-/// A server and what we know of it.
-pub(super) struct Server {
+/// A registry endpoint or a peer, with its authorization and health.
+pub(super) struct RegistryServer {
     pub(super) endpoint: Endpoint,
     pub(super) repository: String,
     pub(super) client: Client,
-    pub(super) patience: Patience,
-    candidates: Vec<Candidate>,
+    pub(super) retry_policy: PullRetryPolicy,
+    candidates: Vec<CredentialCandidate>,
     headers: HeaderMap,
     authorization: Mutex<Authorization>,
-    /// Whether it has failed to answer; then others are asked first.
-    away: AtomicBool,
+    /// Whether its last failure was transient, such as a timeout; other servers are then tried first.
+    unavailable: AtomicBool,
 }
 
-/// How registries explain an error.
+/// The body of a registry's error response.
 #[derive(Deserialize)]
-struct Complaint {
-    errors: Vec<Reason>,
+struct ErrorResponse {
+    errors: Vec<ErrorEntry>,
 }
 
 #[derive(Deserialize)]
-struct Reason {
+struct ErrorEntry {
     #[serde(default)]
     message: String,
 }
 
-impl Server {
+impl RegistryServer {
     pub(super) fn new(
         endpoint: Endpoint,
         repository: &str,
-        keys: &Keys,
-        patience: Patience,
-    ) -> Result<Server, PullError> {
+        credentials: &PullCredentials,
+        retry_policy: PullRetryPolicy,
+    ) -> Result<RegistryServer, PullError> {
         if endpoint.origin.is_reserved() && !endpoint.is_configured {
-            return Err(PullError::Refused { url: endpoint.origin.to_string(), reason: Refusal::Local });
+            return Err(PullError::Refused { url: endpoint.origin.to_string(), reason: ReferralError::Local });
         }
         let client = client(&endpoint)?;
-        Server::by(client, endpoint, repository, keys, patience)
+        RegistryServer::with_client(client, endpoint, repository, credentials, retry_policy)
     }
 
-    /// One that is reached by this client.
-    pub(super) fn by(
+    /// Creates a server that uses the given HTTP client.
+    pub(super) fn with_client(
         client: Client,
         endpoint: Endpoint,
         repository: &str,
-        keys: &Keys,
-        patience: Patience,
-    ) -> Result<Server, PullError> {
+        credentials: &PullCredentials,
+        retry_policy: PullRetryPolicy,
+    ) -> Result<RegistryServer, PullError> {
         let repository = endpoint.repository(repository);
-        let authorization = Authorization { header: None, to: endpoint.origin.clone(), access: Access::Everyone };
-        Ok(Server {
+        let authorization = Authorization { header: None, to: endpoint.origin.clone(), access: ImageAccess::Everyone };
+        Ok(RegistryServer {
             client,
-            candidates: keys.candidates(&endpoint, &repository),
+            candidates: credentials.candidates(&endpoint, &repository),
             headers: headers(&endpoint)?,
             endpoint,
             repository,
-            patience,
+            retry_policy,
             authorization: Mutex::new(authorization),
-            away: AtomicBool::new(false),
+            unavailable: AtomicBool::new(false),
         })
     }
 
-    /// Who may have what the last answers gave.
-    pub(super) fn access(&self) -> Access {
+    /// Returns who may use the content of the latest responses.
+    pub(super) fn access(&self) -> ImageAccess {
         self.authorization().access
     }
 
     fn authorization(&self) -> Authorization {
-        self.authorization.lock().expect("no holder of the authorization can panic").clone()
+        self.authorization.lock().expect("the authorization lock is not poisoned").clone()
     }
 
-    /// Whether it has failed to answer.
-    pub(super) fn is_away(&self) -> bool {
-        self.away.load(Ordering::Relaxed)
+    pub(super) fn is_unavailable(&self) -> bool {
+        self.unavailable.load(Ordering::Relaxed)
     }
 
-    /// Notes that it did not help.
-    pub(super) fn failed(&self, error: &PullError) {
+    /// Records a failed request.
+    pub(super) fn record_failure(&self, error: &PullError) {
         let server = self.endpoint.origin.to_string();
-        tracing::debug!(server, error = chain(error), "a registry's server did not help");
-        self.away.store(error.may_pass(), Ordering::Relaxed);
+        tracing::debug!(server, error = chain(error), "registry request failed");
+        self.unavailable.store(error.is_transient(), Ordering::Relaxed);
     }
 
-    /// The pause before it is asked again: as long as it wants, within reason.
-    pub(super) fn pause(&self, error: &PullError, failures: u32) -> Duration {
-        let own = self.patience.pause(failures);
+    /// Returns the delay before a retry. Honors `Retry-After` up to the idle timeout.
+    pub(super) fn backoff(&self, error: &PullError, failures: u32) -> Duration {
+        let delay = self.retry_policy.backoff(failures);
         match error {
-            PullError::Status { retry_after: Some(wanted), .. } => own.max((*wanted).min(self.patience.silence)),
-            _ => own,
+            PullError::Status { retry_after: Some(retry_after), .. } => {
+                delay.max((*retry_after).min(self.retry_policy.silence))
+            }
+            _ => delay,
         }
     }
 
-    /// Asks. Only a good answer comes back.
-    pub(super) async fn ask(&self, question: &Question) -> Result<Response, PullError> {
-        let answer = self.send(question, &self.authorization()).await?;
-        let headers = answer.headers().get_all(WWW_AUTHENTICATE).iter().filter_map(|header| header.to_str().ok());
-        let Some(wanted) = challenge(headers).filter(|_| answer.status() == 401) else {
-            return self.judge(answer).await;
+    /// Sends a request, authenticating if necessary. An unsuccessful status is returned as an error.
+    pub(super) async fn execute(&self, registry_request: &RegistryRequest) -> Result<Response, PullError> {
+        let response = self.send(registry_request, &self.authorization()).await?;
+        let headers = response.headers().get_all(WWW_AUTHENTICATE).iter().filter_map(|header| header.to_str().ok());
+        let Some(auth_challenge) = challenge(headers).filter(|_| response.status() == 401) else {
+            return self.check_status(response).await;
         };
-        let own = &self.endpoint.origin;
-        let asker = origin(answer.url()).unwrap_or_else(|| own.clone());
-        drop(answer);
-        let mut refused = None;
-        for candidate in self.candidates.iter().filter(|candidate| asker == *own || candidate.is_nobody()) {
-            let tried = match self.introduce(&asker, &wanted, candidate).await {
-                Ok(authorization) => self.try_with(question, authorization).await,
+        let own_origin = &self.endpoint.origin;
+        let challenger = origin(response.url()).unwrap_or_else(|| own_origin.clone());
+        drop(response);
+        let mut first_error = None;
+        for candidate in
+            self.candidates.iter().filter(|candidate| challenger == *own_origin || candidate.is_anonymous())
+        {
+            let result = match self.authenticate(&challenger, &auth_challenge, candidate).await {
+                Ok(authorization) => self.try_with(registry_request, authorization).await,
                 Err(error) => Err(error),
             };
-            match tried {
-                Ok(answer) => return Ok(answer),
-                // What the first credential meets says most.
-                Err(error) => refused = refused.or(Some(error)),
+            match result {
+                Ok(response) => return Ok(response),
+                // The first credential's error is the most informative.
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        Err(refused.expect("there is a candidate without credentials"))
+        Err(first_error.expect("there is a candidate without credentials"))
     }
 
-    async fn try_with(&self, question: &Question, authorization: Authorization) -> Result<Response, PullError> {
-        let answer = self.judge(self.send(question, &authorization).await?).await?;
-        *self.authorization.lock().expect("no holder of the authorization can panic") = authorization;
-        Ok(answer)
+    async fn try_with(
+        &self,
+        registry_request: &RegistryRequest,
+        authorization: Authorization,
+    ) -> Result<Response, PullError> {
+        let response = self.check_status(self.send(registry_request, &authorization).await?).await?;
+        *self.authorization.lock().expect("the authorization lock is not poisoned") = authorization;
+        Ok(response)
     }
 
-    /// Sends a question, and follows where the server sends us.
-    async fn send(&self, question: &Question, authorization: &Authorization) -> Result<Response, PullError> {
-        let url = self.endpoint.url(&self.repository, &question.path);
-        let mut url = Url::parse(&url).map_err(|_| content(&url, "this is no URL"))?;
-        for _ in 0..=REDIRECTS {
-            let request = self.request(question, &url, authorization);
-            let answer = self.within(&url, request.send()).await?;
-            let Some(next) = redirection(&answer) else { return Ok(answer) };
-            let to = origin(&next).ok_or_else(|| content(&shown(&next), "this cannot be followed"))?;
-            let allowed = self.endpoint.origin.sends_to(&to);
-            allowed.map_err(|reason| PullError::Refused { url: shown(&next), reason })?;
+    /// Sends a request and follows redirects.
+    async fn send(
+        &self,
+        registry_request: &RegistryRequest,
+        authorization: &Authorization,
+    ) -> Result<Response, PullError> {
+        let url = self.endpoint.url(&self.repository, &registry_request.path);
+        let mut url = Url::parse(&url).map_err(|_| content_error(&url, "invalid URL"))?;
+        for _ in 0..=MAX_REDIRECTS {
+            let request = self.request(registry_request, &url, authorization);
+            let response = self.with_idle_timeout(&url, request.send()).await?;
+            let Some(next) = redirect_target(&response) else { return Ok(response) };
+            let to = origin(&next).ok_or_else(|| content_error(&redacted(&next), "invalid redirect URL"))?;
+            let allowed = self.endpoint.origin.check_referral(&to);
+            allowed.map_err(|reason| PullError::Refused { url: redacted(&next), reason })?;
             url = next;
         }
-        Err(content(&shown(&url), "too many redirects"))
+        Err(content_error(&redacted(&url), "too many redirects"))
     }
 
-    /// What is secret goes to the server that it is for, and not along with a redirect.
-    fn request(&self, question: &Question, url: &Url, authorization: &Authorization) -> RequestBuilder {
-        let (mut headers, to) = (question.headers.clone(), origin(url));
+    /// Builds the HTTP request. Secret headers go only to the server that they are for, and do not follow redirects.
+    fn request(&self, registry_request: &RegistryRequest, url: &Url, authorization: &Authorization) -> RequestBuilder {
+        let (mut headers, to) = (registry_request.headers.clone(), origin(url));
         if to.as_ref() == Some(&self.endpoint.origin) {
             headers.extend(self.headers.clone());
         }
         if to.as_ref() == Some(&authorization.to) {
             headers.extend(authorization.header.clone().map(|value| (AUTHORIZATION, value)));
         }
-        self.client.request(question.method.clone(), url.clone()).headers(headers)
+        self.client.request(registry_request.method.clone(), url.clone()).headers(headers)
     }
 
-    /// Waits for a server no longer than it may be silent.
-    pub(super) async fn within<T>(
+    /// Awaits a network operation for at most the idle timeout.
+    pub(super) async fn with_idle_timeout<T>(
         &self,
         url: &Url,
-        answer: impl Future<Output = Result<T, reqwest::Error>>,
+        response: impl Future<Output = Result<T, reqwest::Error>>,
     ) -> Result<T, PullError> {
-        let after = self.patience.silence;
-        match tokio::time::timeout(after, answer).await {
-            Err(_) => Err(PullError::Silent { url: shown(url), after }),
-            Ok(answer) => {
-                answer.map_err(|source| PullError::Unreachable { url: shown(url), source: source.without_url() })
+        let after = self.retry_policy.silence;
+        match tokio::time::timeout(after, response).await {
+            Err(_) => Err(PullError::Silent { url: redacted(url), after }),
+            Ok(response) => {
+                response.map_err(|source| PullError::Unreachable { url: redacted(url), source: source.without_url() })
             }
         }
     }
 
-    /// An answer that is good; of another, what is wrong.
-    pub(super) async fn judge(&self, answer: Response) -> Result<Response, PullError> {
-        if answer.status().is_success() {
-            return Ok(answer);
+    /// Returns a successful response, and converts any other into an error.
+    pub(super) async fn check_status(&self, response: Response) -> Result<Response, PullError> {
+        if response.status().is_success() {
+            return Ok(response);
         }
-        let (url, status) = (shown(answer.url()), answer.status().as_u16());
-        let seconds = answer.headers().get(RETRY_AFTER).and_then(|header| header.to_str().ok()?.parse().ok());
+        let (url, status) = (redacted(response.url()), response.status().as_u16());
+        let seconds = response.headers().get(RETRY_AFTER).and_then(|header| header.to_str().ok()?.parse().ok());
         let retry_after = seconds.map(Duration::from_secs);
-        let said = self.said(answer).await;
+        let detail = self.error_detail(response).await;
         Err(match status {
             404 => PullError::NotFound(url),
-            401 | 403 => PullError::Denied { url, said },
-            _ => PullError::Status { url, status, said, retry_after },
+            401 | 403 => PullError::Denied { url, said: detail },
+            _ => PullError::Status { url, status, said: detail, retry_after },
         })
     }
 
-    async fn said(&self, answer: Response) -> String {
-        let bytes = self.body(answer, LONGEST_WORD).await.unwrap_or_default();
-        let complaint = serde_json::from_slice::<Complaint>(&bytes).ok();
-        let first = complaint.and_then(|complaint| complaint.errors.into_iter().next());
-        let words = first.map(|reason| reason.message).filter(|words| !words.is_empty());
-        words.map(|words| format!(": {}", words.chars().take(SAID).collect::<String>())).unwrap_or_default()
+    async fn error_detail(&self, response: Response) -> String {
+        let bytes = self.body(response, MAX_ERROR_BODY_SIZE).await.unwrap_or_default();
+        let error_response = serde_json::from_slice::<ErrorResponse>(&bytes).ok();
+        let first = error_response.and_then(|error_response| error_response.errors.into_iter().next());
+        let message = first.map(|reason| reason.message).filter(|message| !message.is_empty());
+        message
+            .map(|message| format!(": {}", message.chars().take(MAX_ERROR_MESSAGE_CHARS).collect::<String>()))
+            .unwrap_or_default()
     }
 
-    /// A whole document.
-    pub(super) async fn body(&self, answer: Response, limit: u64) -> Result<Vec<u8>, PullError> {
-        let url = shown(answer.url());
-        let after = self.patience.silence.saturating_mul(SILENCES);
-        let read = tokio::time::timeout(after, self.read(answer, limit)).await;
+    /// Reads the whole body, up to `limit` bytes.
+    pub(super) async fn body(&self, response: Response, limit: u64) -> Result<Vec<u8>, PullError> {
+        let url = redacted(response.url());
+        let after = self.retry_policy.silence.saturating_mul(BODY_TIMEOUT_FACTOR);
+        let read = tokio::time::timeout(after, self.read(response, limit)).await;
         read.unwrap_or_else(|_| Err(PullError::Silent { url, after }))
     }
 
-    async fn read(&self, mut answer: Response, limit: u64) -> Result<Vec<u8>, PullError> {
-        let (url, mut bytes) = (answer.url().clone(), Vec::new());
-        while let Some(piece) = self.within(&url, answer.chunk()).await? {
-            bytes.extend_from_slice(&piece);
+    async fn read(&self, mut response: Response, limit: u64) -> Result<Vec<u8>, PullError> {
+        let (url, mut bytes) = (response.url().clone(), Vec::new());
+        while let Some(chunk) = self.with_idle_timeout(&url, response.chunk()).await? {
+            bytes.extend_from_slice(&chunk);
             if bytes.len() as u64 > limit {
-                return Err(content(&shown(&url), &format!("this is longer than {limit} bytes")));
+                return Err(content_error(&redacted(&url), &format!("the response is longer than {limit} bytes")));
             }
         }
         Ok(bytes)
     }
 }
 
-/// Something is wrong with what a server sent.
-pub(super) fn content(url: &str, problem: &str) -> PullError {
+/// Returns an error for invalid content from a server.
+pub(super) fn content_error(url: &str, problem: &str) -> PullError {
     PullError::Content { url: url.to_owned(), problem: problem.to_owned() }
 }
 
-/// A URL as people may see it: what stands in its query or before its host may open a door.
-pub(super) fn shown(url: &Url) -> String {
+/// Formats a URL for display, without its query and user info, which may contain secrets.
+pub(super) fn redacted(url: &Url) -> String {
     let mut url = url.clone();
     url.set_query(None);
-    // URLs that can have no user fail here.
+    // These calls fail for URLs that cannot have user info.
     url.set_username("").ok();
     url.set_password(None).ok();
     url.to_string()
 }
 
-fn redirection(answer: &Response) -> Option<Url> {
-    let location =
-        answer.headers().get(LOCATION).filter(|_| matches!(answer.status().as_u16(), 301 | 302 | 303 | 307 | 308))?;
-    answer.url().join(location.to_str().ok()?).ok()
+fn redirect_target(response: &Response) -> Option<Url> {
+    let location = response
+        .headers()
+        .get(LOCATION)
+        .filter(|_| matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308))?;
+    response.url().join(location.to_str().ok()?).ok()
 }
 
-/// Headers that the node's administrator wants to be sent.
+/// Returns the extra headers that the node's administrator has configured.
 fn headers(endpoint: &Endpoint) -> Result<HeaderMap, PullError> {
     let mut headers = HeaderMap::new();
     for (name, value) in &endpoint.headers {
-        let wrong =
-            || content(&endpoint.origin.to_string(), &format!("hosts.toml names {name}, which is no HTTP header"));
-        let value = HeaderValue::try_from(value).map_err(|_| wrong())?;
-        headers.append(HeaderName::try_from(name).map_err(|_| wrong())?, value);
+        let invalid =
+            || content_error(&endpoint.origin.to_string(), &format!("invalid HTTP header {name} in hosts.toml"));
+        let value = HeaderValue::try_from(value).map_err(|_| invalid())?;
+        headers.append(HeaderName::try_from(name).map_err(|_| invalid())?, value);
     }
     Ok(headers)
 }

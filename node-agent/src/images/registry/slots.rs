@@ -1,31 +1,30 @@
-//! Limits the pulls that fetch content at a time, without letting one namespace or one slow registry block the others.
+//! Limits concurrent image downloads, without letting one namespace or one slow registry block the others.
 //!
-//! A pull waits for one of the node's slots. If it has waited for a while and its namespace has no pull running from that registry, it
-//! starts without one.
+//! A pull waits for one of the node's slots. If it has waited for a while and its namespace has no pull running from
+//! that registry, it starts without one.
 
 use std::pin::pin;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
-
-use crate::shares::{Slot, Tally};
+use xebec_node_host::shares::{Slot, SlotCounter};
 
 /// A namespace and a registry.
-type Source = (String, String);
+type PullSource = (String, String);
 
 pub(super) struct PullSlots {
     slots: Semaphore,
     parallel: usize,
     max_wait: Duration,
-    running: Tally<Source>,
+    running: SlotCounter<PullSource>,
     /// Pulls without a slot, by namespace: a tenant can name any number of registries.
-    extra: Tally<String>,
+    extra: SlotCounter<String>,
 }
 
 /// Held while a pull fetches content.
 pub(super) struct PullPermit<'a> {
     _slot: Option<SemaphorePermit<'a>>,
-    _running: Option<Slot<Source>>,
+    _running: Option<Slot<PullSource>>,
     _extra: Option<Slot<String>>,
 }
 
@@ -53,7 +52,7 @@ impl PullSlots {
         }
     }
 
-    fn without_slot(&self, source: &Source) -> Option<PullPermit<'_>> {
+    fn without_slot(&self, source: &PullSource) -> Option<PullPermit<'_>> {
         let extra = self.extra.take_if(source.0.clone(), |held, _| held < self.parallel)?;
         let running = self.running.take_if(source.clone(), |held, _| held == 0)?;
         Some(PullPermit { _slot: None, _running: Some(running), _extra: Some(extra) })
@@ -65,7 +64,9 @@ mod tests {
     use super::*;
 
     async fn start<'a>(slots: &'a PullSlots, namespace: &str, registry: &str) -> PullPermit<'a> {
-        tokio::time::timeout(Duration::from_secs(60), slots.acquire(namespace, registry)).await.expect("it starts")
+        tokio::time::timeout(Duration::from_secs(60), slots.acquire(namespace, registry))
+            .await
+            .expect("the pull starts")
     }
 
     #[tokio::test]

@@ -1,23 +1,23 @@
-//! Pulls from a registry on loopback that misbehaves.
+//! Tests pulls from a misbehaving fake registry on loopback.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use xebec_node_plan::image::{Access, ImageName};
-use xebec_node_plan::registry::keyring::Keyring;
+use xebec_node_plan::images::registry::keyring::Keyring;
+use xebec_node_plan::images::{ImageAccess, ImageName};
 use xebec_proto::causes::chain;
 use xebec_test_support::wait;
 
-use super::double::{Authentication, Fault, GZIP, Registry, ZSTD, digest};
-use super::server::shown;
-use super::{Patience, ProviderFiles, Pulled, Pulls, RegistryFiles};
+use super::fake::{Authentication, Fault, GZIP, Registry, ZSTD, digest};
+use super::server::redacted;
+use super::{ProviderFiles, PullRetryPolicy, Pulled, Pulls, RegistryFiles};
 use crate::containerd::Runtime;
 use crate::containerd::fake::FakeRuntime;
-use crate::images::OwnImage;
+use crate::images::BuiltinImage;
 
-/// Of user `u` with password `p`.
+/// Basic authentication for user `u` with password `p`.
 const SECRET: &str = "dTpw";
 
 struct Node {
@@ -26,7 +26,7 @@ struct Node {
     directory: tempfile::TempDir,
 }
 
-/// Everything that a node might find elsewhere lies in the test's own folder.
+/// Returns configuration paths inside the test's directory, so that the host's files are not read.
 fn files(directory: &Path) -> RegistryFiles {
     RegistryFiles {
         registries: directory.join("registries.yaml"),
@@ -38,21 +38,22 @@ fn files(directory: &Path) -> RegistryFiles {
 }
 
 impl Node {
-    fn new(silence: Duration) -> Node {
+    fn new(idle_timeout: Duration) -> Node {
         let directory = tempfile::tempdir().unwrap();
         let files = files(directory.path());
-        Node::with(directory, files, silence)
+        Node::with(directory, files, idle_timeout)
     }
 
-    fn with(directory: tempfile::TempDir, files: RegistryFiles, silence: Duration) -> Node {
+    fn with(directory: tempfile::TempDir, files: RegistryFiles, idle_timeout: Duration) -> Node {
         let runtime = Arc::new(FakeRuntime::new(&[]));
-        let patience = Patience { silence, pause: Duration::from_millis(1), repetitions: 3, slowest: 0 };
-        let own = OwnImage::of(Path::new("/proc/self/exe"));
-        let pulls = Pulls::new(runtime.clone(), files, own, 1, patience);
+        let retry_policy =
+            PullRetryPolicy { silence: idle_timeout, pause: Duration::from_millis(1), repetitions: 3, slowest: 0 };
+        let builtin = BuiltinImage::new(Path::new("/proc/self/exe"));
+        let pulls = Pulls::new(runtime.clone(), files, builtin, 1, retry_policy);
         Node { runtime, pulls, directory }
     }
 
-    /// Has it ask a mirror before the registry.
+    /// Configures `mirror` as a mirror of `registry`.
     fn mirror(&self, registry: &Registry, mirror: &Registry) {
         let mirrors = format!("mirrors: {{'{}': {{endpoint: ['http://{}']}}}}", registry.address, mirror.address);
         std::fs::write(self.directory.path().join("registries.yaml"), mirrors).unwrap();
@@ -79,51 +80,51 @@ fn layer() -> Vec<u8> {
     (0..700_000u32).map(|number| number.to_le_bytes()[0] ^ number.to_le_bytes()[1]).collect()
 }
 
-fn put(registry: &Registry, tag: &str) {
+fn put_image(registry: &Registry, tag: &str) {
     let layers = [(GZIP, layer(), digest(b"one")), (ZSTD, tag.as_bytes().to_vec(), digest(b"two"))];
     registry.put_image(tag, json!({}), &layers);
 }
 
 #[test]
-fn a_slow_node_is_left_and_a_slow_registry_is_not() {
-    let check = |patience: Patience, bytes: u64, seconds: u64, expect: bool| {
-        let is_too_slow = patience.is_too_slow(bytes, Duration::from_secs(seconds));
+fn minimum_rate_applies_to_peers_but_not_to_registries() {
+    let check = |retry_policy: PullRetryPolicy, bytes: u64, seconds: u64, expect: bool| {
+        let is_too_slow = retry_policy.is_too_slow(bytes, Duration::from_secs(seconds));
         assert_eq!(is_too_slow, expect, "{bytes} bytes in {seconds} s");
     };
-    check(Patience::with_neighbours(), 0, 1, false);
-    check(Patience::with_neighbours(), 9 << 20, 10, true);
-    check(Patience::with_neighbours(), 10 << 20, 10, false);
-    check(Patience::default(), 0, 1000, false);
+    check(PullRetryPolicy::for_peers(), 0, 1, false);
+    check(PullRetryPolicy::for_peers(), 9 << 20, 10, true);
+    check(PullRetryPolicy::for_peers(), 10 << 20, 10, false);
+    check(PullRetryPolicy::default(), 0, 1000, false);
 }
 
 #[test]
-fn urls_are_shown_without_what_opens_a_door() {
+fn urls_are_shown_without_credentials_and_query() {
     let url = reqwest::Url::parse("https://user:word@store.example.com/layer?signature=1").unwrap();
-    assert_eq!(shown(&url), "https://store.example.com/layer");
+    assert_eq!(redacted(&url), "https://store.example.com/layer");
 }
 
 #[tokio::test]
-async fn an_image_is_fetched_once_and_then_looked_after() {
+async fn image_is_downloaded_once_and_then_only_resolved() {
     let (registry, node) = (Registry::open().await, Node::new(Duration::from_secs(20)));
-    put(&registry, "1");
+    put_image(&registry, "1");
     let pulled = node.pull(&registry, "1", &Keyring::default()).await.unwrap();
     assert_eq!(pulled.size, 700_001);
-    let asked: Vec<String> = registry.log().iter().map(|line| line.split('/').next().unwrap().to_owned()).collect();
-    assert_eq!(asked, ["HEAD manifests", "GET manifests", "GET manifests", "GET blobs", "GET blobs", "GET blobs"]);
+    let requests: Vec<String> = registry.log().iter().map(|line| line.split('/').next().unwrap().to_owned()).collect();
+    assert_eq!(requests, ["HEAD manifests", "GET manifests", "GET manifests", "GET blobs", "GET blobs", "GET blobs"]);
     let image = node.runtime.image(&name(&registry, "1").full()).await.unwrap().unwrap();
     let origin = image.origin.unwrap();
-    assert_eq!(origin.access, Access::Everyone);
+    assert_eq!(origin.access, ImageAccess::Everyone);
     let by_digest = format!("{}/team/app@{}", registry.address, origin.digest);
     assert!(node.runtime.image(&by_digest).await.unwrap().is_some());
     node.pull(&registry, "1", &Keyring::default()).await.unwrap();
-    assert_eq!(registry.log(), ["HEAD manifests/1"], "it is the newest");
-    put(&registry, "2");
+    assert_eq!(registry.log(), ["HEAD manifests/1"], "the image is up to date");
+    put_image(&registry, "2");
     let missing = node.pull(&registry, "3", &Keyring::default()).await.unwrap_err();
     assert!(missing.ends_with("manifests/3: not found"), "{missing}");
 }
 
 #[tokio::test]
-async fn what_is_no_image_is_fetched_too() {
+async fn oci_artifact_is_pulled() {
     let (registry, node) = (Registry::open().await, Node::new(Duration::from_secs(20)));
     registry.put_artifact("1", &[("model.bin", &[7; 5000]), ("README", b"ships")]);
     let pulled = node.pull(&registry, "1", &Keyring::default()).await.unwrap();
@@ -132,56 +133,57 @@ async fn what_is_no_image_is_fetched_too() {
 }
 
 #[tokio::test]
-async fn what_breaks_off_is_taken_up_again_and_what_is_wrong_is_refused() {
+async fn interrupted_downloads_resume_and_bad_content_is_rejected() {
     let blob = digest(&layer());
     let busy = || Fault::Status(503, "retry-after: 0");
     let cases: [(&str, Vec<Fault>, Result<(), &str>); 11] = [
-        (&blob, vec![Fault::Break(300_000), Fault::Break(100_000)], Ok(())),
-        (&blob, vec![Fault::Break(300_000), Fault::NoRange], Ok(())),
+        (&blob, vec![Fault::Disconnect(300_000), Fault::Disconnect(100_000)], Ok(())),
+        (&blob, vec![Fault::Disconnect(300_000), Fault::NoRange], Ok(())),
         (&blob, vec![Fault::Stall(300_000)], Ok(())),
         (&blob, vec![Fault::Status(429, "retry-after: 0"), busy()], Ok(())),
-        (&blob, vec![Fault::Lie], Err("unexpected commit digest")),
+        (&blob, vec![Fault::CorruptBody], Err("unexpected commit digest")),
         (&blob, vec![busy(); 9], Err("unexpected status 503: out of order")),
         ("HEAD", vec![Fault::Status(429, "retry-after: 0")], Ok(())),
         ("HEAD", vec![Fault::Status(405, "allow: GET")], Ok(())),
         ("HEAD", vec![busy(); 9], Err("unexpected status 503")),
-        ("GET /v2/team/app/manifests", vec![Fault::Lie; 3], Err("it sent something else")),
-        ("HEAD", vec![Fault::Status(302, "location: ftp://127.0.0.1/")], Err("this cannot be followed")),
+        ("GET /v2/team/app/manifests", vec![Fault::CorruptBody; 3], Err("digest mismatch: the received content")),
+        ("HEAD", vec![Fault::Status(302, "location: ftp://127.0.0.1/")], Err("invalid redirect URL")),
     ];
     for (part, faults, expect) in cases {
         let (registry, node) = (Registry::open().await, Node::new(Duration::from_secs(3)));
-        put(&registry, "1");
+        put_image(&registry, "1");
         let case = format!("{part} {faults:?}");
-        faults.into_iter().for_each(|fault| registry.fault(part, fault));
+        faults.into_iter().for_each(|fault| registry.inject_fault(part, fault));
         let found = node.pull(&registry, "1", &Keyring::default()).await;
         match expect {
             Ok(()) => assert_eq!(found.map(|pulled| pulled.size), Ok(700_001), "{case}"),
-            Err(words) => assert!(found.as_ref().is_err_and(|error| error.contains(words)), "{case}: {found:?}"),
+            Err(message) => assert!(found.as_ref().is_err_and(|error| error.contains(message)), "{case}: {found:?}"),
         }
     }
 }
 
 #[tokio::test]
-async fn a_registry_is_told_who_asks_and_nobody_else_is() {
+async fn only_the_credential_for_the_registry_is_used() {
     let (registry, node) = (Registry::open().await, Node::new(Duration::from_secs(20)));
-    put(&registry, "1");
-    let nobody = Keyring::default();
+    put_image(&registry, "1");
+    let no_credentials = Keyring::default();
     for realm in [None, Some(format!("http://{}/token", registry.address))] {
         registry.require(Authentication { secret: SECRET, realm });
-        let denied = node.pull(&registry, "1", &nobody).await.unwrap_err();
+        let denied = node.pull(&registry, "1", &no_credentials).await.unwrap_err();
         assert!(denied.contains("pull access denied"), "{denied}");
         node.pull(&registry, "1", &keyring(&[&registry])).await.unwrap();
-        let denied = node.pull(&registry, "1", &nobody).await;
-        assert!(denied.is_err(), "that it is here is no pass");
+        let denied = node.pull(&registry, "1", &no_credentials).await;
+        assert!(denied.is_err(), "a cached image still requires credentials");
     }
     let image = node.runtime.image(&name(&registry, "1").full()).await.unwrap().unwrap();
-    assert!(matches!(image.origin.unwrap().access, Access::Holders(holders) if holders.len() == 1));
+    assert!(matches!(image.origin.unwrap().access, ImageAccess::Holders(holders) if holders.len() == 1));
 
-    let elsewhere = Registry::open_at("127.0.0.2:0", None).await;
-    let authentication = Authentication { secret: SECRET, realm: Some(format!("http://{}/token", elsewhere.address)) };
-    elsewhere.require(authentication.clone());
+    let token_server = Registry::open_at("127.0.0.2:0", None).await;
+    let authentication =
+        Authentication { secret: SECRET, realm: Some(format!("http://{}/token", token_server.address)) };
+    token_server.require(authentication.clone());
     registry.require(authentication);
-    let foreign = elsewhere.address.to_string();
+    let foreign = token_server.address.to_string();
     let other = json!({"auths": {foreign: {"username": "other", "password": "p"}}});
     let mut others = Keyring::default();
     others.add_config(other.to_string().as_bytes()).unwrap();
@@ -191,41 +193,42 @@ async fn a_registry_is_told_who_asks_and_nobody_else_is() {
 }
 
 #[tokio::test]
-async fn a_registry_that_sends_on_to_another_one_leads_to_its_public_images() {
-    let (sign, node) = (Registry::open().await, Node::new(Duration::from_secs(20)));
+async fn redirect_to_another_registry_reaches_only_public_images() {
+    let (redirector, node) = (Registry::open().await, Node::new(Duration::from_secs(20)));
     let registry = Registry::open_at("127.0.0.2:0", None).await;
-    sign.send_on(&registry);
-    put(&registry, "1");
+    redirector.redirect_all_to(&registry);
+    put_image(&registry, "1");
     let realm = Some(format!("http://{}/token", registry.address));
     registry.require(Authentication { secret: "", realm: realm.clone() });
-    let keyring = keyring(&[&sign, &registry]);
-    node.pull(&sign, "1", &keyring).await.unwrap();
-    let image = node.runtime.image(&name(&sign, "1").full()).await.unwrap().unwrap();
-    assert_eq!(image.origin.unwrap().access, Access::Everyone);
+    let keyring = keyring(&[&redirector, &registry]);
+    node.pull(&redirector, "1", &keyring).await.unwrap();
+    let image = node.runtime.image(&name(&redirector, "1").full()).await.unwrap().unwrap();
+    assert_eq!(image.origin.unwrap().access, ImageAccess::Everyone);
     registry.require(Authentication { secret: SECRET, realm });
-    let denied = node.pull(&sign, "1", &keyring).await.unwrap_err();
-    assert!(denied.contains("pull access denied"), "no credential is shown there: {denied}");
+    let denied = node.pull(&redirector, "1", &keyring).await.unwrap_err();
+    assert!(denied.contains("pull access denied"), "the redirect target gets no credential: {denied}");
 }
 
 #[tokio::test]
-async fn who_wants_the_same_image_waits_for_one_pull() {
+async fn concurrent_pulls_of_one_image_are_shared() {
     let (registry, node) = (Registry::open().await, Node::new(Duration::from_secs(20)));
-    put(&registry, "1");
-    let nobody = Keyring::default();
-    let (one, other) = tokio::join!(node.pull(&registry, "1", &nobody), node.pull(&registry, "1", &nobody));
-    assert_eq!(one.unwrap(), other.unwrap());
+    put_image(&registry, "1");
+    let no_credentials = Keyring::default();
+    let (first, other) =
+        tokio::join!(node.pull(&registry, "1", &no_credentials), node.pull(&registry, "1", &no_credentials));
+    assert_eq!(first.unwrap(), other.unwrap());
     assert_eq!(registry.log().iter().filter(|line| line.starts_with("HEAD")).count(), 1);
 }
 
 #[tokio::test]
-async fn a_pull_that_nobody_waits_for_ends_and_makes_room() {
+async fn abandoned_pull_is_cancelled_and_frees_its_slot() {
     let (registry, node) = (Registry::open().await, Node::new(Duration::from_secs(600)));
-    put(&registry, "1");
-    put(&registry, "2");
-    registry.fault(&digest(&layer()), Fault::Stall(1000));
-    let (pulls, wanted) = (node.pulls.clone(), name(&registry, "1"));
-    let waiting = tokio::spawn(async move { pulls.pull(&wanted, &Keyring::default()).await.map(drop) });
-    registry.until_asked(5).await;
+    put_image(&registry, "1");
+    put_image(&registry, "2");
+    registry.inject_fault(&digest(&layer()), Fault::Stall(1000));
+    let (pulls, image_name) = (node.pulls.clone(), name(&registry, "1"));
+    let waiting = tokio::spawn(async move { pulls.pull(&image_name, &Keyring::default()).await.map(drop) });
+    registry.wait_for_requests(5).await;
     let progress = || node.pulls.progress(&name(&registry, "1"), &Keyring::default());
     let is_reported = || matches!(progress(), Some((1000.., 700_001)));
     assert!(wait::becomes_true_async(Duration::from_secs(60), is_reported).await, "the progress is {:?}", progress());
@@ -235,90 +238,91 @@ async fn a_pull_that_nobody_waits_for_ends_and_makes_room() {
 }
 
 #[tokio::test]
-async fn programs_of_the_node_give_credentials_and_are_not_asked_again_while_these_are_good() {
+async fn credential_provider_is_used_and_its_response_is_cached() {
     let (registry, directory) = (Registry::open().await, tempfile::tempdir().unwrap());
-    put(&registry, "1");
-    put(&registry, "2");
+    put_image(&registry, "1");
+    put_image(&registry, "2");
     registry.require(Authentication { secret: SECRET, realm: None });
-    let (config, programs) = (directory.path().join("providers.yaml"), directory.path().join("bin"));
-    std::fs::create_dir(&programs).unwrap();
-    std::os::unix::fs::symlink("/bin/sh", programs.join("sh")).unwrap();
+    let (config, bin_dir) = (directory.path().join("providers.yaml"), directory.path().join("bin"));
+    std::fs::create_dir(&bin_dir).unwrap();
+    std::os::unix::fs::symlink("/bin/sh", bin_dir.join("sh")).unwrap();
     let version = "credentialprovider.kubelet.k8s.io/v1";
     let auth = json!({registry.address.to_string(): {"username": "u", "password": "p"}});
-    let answer = json!({"apiVersion": version, "kind": "CredentialProviderResponse", "auth": auth,
+    let response = json!({"apiVersion": version, "kind": "CredentialProviderResponse", "auth": auth,
         "cacheKeyType": "Registry", "cacheDuration": "1h"});
     let log = directory.path().join("log");
-    let env = json!([{"name": "LOG", "value": log}, {"name": "ANSWER", "value": answer.to_string()}]);
+    let env = json!([{"name": "LOG", "value": log}, {"name": "ANSWER", "value": response.to_string()}]);
     let provider = json!({"name": "sh", "apiVersion": version, "matchImages": [registry.address.to_string()],
         "defaultCacheDuration": "0s", "args": ["-c", "cat >> $LOG && echo >> $LOG && echo \"$ANSWER\""], "env": env});
     let providers =
         json!({"apiVersion": "kubelet.config.k8s.io/v1", "kind": "CredentialProviderConfig", "providers": [provider]});
     std::fs::write(&config, providers.to_string()).unwrap();
 
-    let files = RegistryFiles { providers: Some(ProviderFiles { config, programs }), ..files(directory.path()) };
+    let files =
+        RegistryFiles { providers: Some(ProviderFiles { config, programs: bin_dir }), ..files(directory.path()) };
     files.check().unwrap();
     let node = Node::with(directory, files, Duration::from_secs(20));
     for tag in ["1", "2"] {
         node.pull(&registry, tag, &Keyring::default()).await.unwrap();
     }
     let image = node.runtime.image(&name(&registry, "1").full()).await.unwrap().unwrap();
-    assert_eq!(image.origin.unwrap().access, Access::Everyone, "they are the node's own");
-    let asked = std::fs::read_to_string(log).unwrap();
-    let asked: Vec<serde_json::Value> = asked.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(asked.len(), 1, "{asked:?}");
-    assert_eq!(asked[0]["image"], format!("{}/team/app", registry.address));
+    assert_eq!(image.origin.unwrap().access, ImageAccess::Everyone, "provider credentials count as the node's own");
+    let requests = std::fs::read_to_string(log).unwrap();
+    let requests: Vec<serde_json::Value> = requests.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!(requests.len(), 1, "{requests:?}");
+    assert_eq!(requests[0]["image"], format!("{}/team/app", registry.address));
 }
 
 #[tokio::test]
-async fn a_mirror_is_asked_first_and_the_registry_when_that_has_nothing() {
+async fn mirror_is_tried_first_with_fallback_to_the_registry() {
     let (registry, mirror) = (Registry::open().await, Registry::open().await);
     let node = Node::new(Duration::from_secs(20));
     node.mirror(&registry, &mirror);
-    put(&registry, "1");
+    put_image(&registry, "1");
     node.pull(&registry, "1", &Keyring::default()).await.unwrap();
     assert!(!mirror.log().is_empty() && !registry.log().is_empty());
-    put(&mirror, "2");
+    put_image(&mirror, "2");
     node.pull(&registry, "2", &Keyring::default()).await.unwrap();
     assert_eq!(registry.log(), [""; 0]);
 
     std::fs::write(node.directory.path().join("registries.yaml"), "mirrors: {a: {endpoint: 7}}").unwrap();
-    let wrong = node.pull(&registry, "1", &Keyring::default()).await.unwrap_err();
-    assert!(wrong.ends_with("registries.yaml: mirrors.a.endpoint must be a list"), "{wrong}");
+    let error = node.pull(&registry, "1", &Keyring::default()).await.unwrap_err();
+    assert!(error.ends_with("registries.yaml: mirrors.a.endpoint must be a list"), "{error}");
 }
 
 #[tokio::test]
-async fn a_mirror_that_only_knows_an_images_name_makes_it_nobodys() {
+async fn mirror_that_only_resolves_the_name_does_not_make_the_image_public() {
     let (registry, mirror) = (Registry::open().await, Registry::open().await);
     let node = Node::new(Duration::from_secs(20));
     node.mirror(&registry, &mirror);
-    put(&registry, "1");
-    put(&mirror, "1");
-    (0..20).for_each(|_| mirror.fault("GET", Fault::Status(404, "allow: HEAD")));
+    put_image(&registry, "1");
+    put_image(&mirror, "1");
+    (0..20).for_each(|_| mirror.inject_fault("GET", Fault::Status(404, "allow: HEAD")));
     registry.require(Authentication { secret: SECRET, realm: None });
     node.pull(&registry, "1", &keyring(&[&registry])).await.unwrap();
     let denied = node.pull(&registry, "1", &Keyring::default()).await.unwrap_err();
     assert!(denied.contains("pull access denied"), "{denied}");
     let image = node.runtime.image(&name(&registry, "1").full()).await.unwrap().unwrap();
-    assert!(matches!(image.origin.unwrap().access, Access::Holders(holders) if holders.len() == 1));
+    assert!(matches!(image.origin.unwrap().access, ImageAccess::Holders(holders) if holders.len() == 1));
 }
 
 #[tokio::test]
-async fn a_certificate_is_trusted_where_hosts_toml_names_it() {
+async fn certificate_is_trusted_if_configured_in_the_hosts_directory() {
     let ((registry, certificate), node) = (Registry::open_secure().await, Node::new(Duration::from_secs(20)));
-    put(&registry, "1");
-    let folder = node.directory.path().join("certs.d").join(registry.address.to_string());
-    std::fs::create_dir_all(&folder).unwrap();
+    put_image(&registry, "1");
+    let dir = node.directory.path().join("certs.d").join(registry.address.to_string());
+    std::fs::create_dir_all(&dir).unwrap();
     let server = format!("server = 'https://{}'\n", registry.address);
-    std::fs::write(folder.join("hosts.toml"), &server).unwrap();
-    let stranger = node.pull(&registry, "1", &Keyring::default()).await.unwrap_err();
-    assert!(stranger.contains("invalid peer certificate"), "{stranger}");
+    std::fs::write(dir.join("hosts.toml"), &server).unwrap();
+    let untrusted = node.pull(&registry, "1", &Keyring::default()).await.unwrap_err();
+    assert!(untrusted.contains("invalid peer certificate"), "{untrusted}");
     assert_eq!(registry.log(), [""; 0]);
     for trust in ["ca = 'own.pem'", "skip_verify = true"] {
-        std::fs::write(folder.join("own.pem"), &certificate).unwrap();
-        std::fs::write(folder.join("hosts.toml"), format!("{server}{trust}\n")).unwrap();
+        std::fs::write(dir.join("own.pem"), &certificate).unwrap();
+        std::fs::write(dir.join("hosts.toml"), format!("{server}{trust}\n")).unwrap();
         node.pull(&registry, "1", &Keyring::default()).await.unwrap();
     }
-    std::fs::remove_file(folder.join("hosts.toml")).unwrap();
-    std::fs::rename(folder.join("own.pem"), folder.join("own.crt")).unwrap();
+    std::fs::remove_file(dir.join("hosts.toml")).unwrap();
+    std::fs::rename(dir.join("own.pem"), dir.join("own.crt")).unwrap();
     node.pull(&registry, "1", &Keyring::default()).await.unwrap();
 }

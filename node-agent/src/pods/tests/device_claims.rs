@@ -1,4 +1,4 @@
-//! Pods that claim devices, on the fake runtime.
+//! Tests pods with ResourceClaims (DRA) on the fake runtime.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,23 +7,23 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
+use xebec_node_host::clock::now;
 use xebec_node_plan::pod::observed::{Observed, Preparation};
 use xebec_proto::pod_resources::{CdiDevice, ClaimedDevice, DynamicResource};
 use xebec_proto::v1::DeviceClaim;
 
-use super::stage::{Stage, deleted, pod};
+use super::fixture::{NodeFixture, deleted, pod};
+use crate::agent::subsystems;
 use crate::containerd::Runtime;
 use crate::containerd::fake::FakeRuntime;
-use crate::device_claims::double::{DriverDouble, Mood};
-use crate::node::now;
-use crate::pod_resources::Lister;
+use crate::resources::device_claims::fake::{Behavior, FakeDriver};
 
 const DRIVER: &str = "d.example.com";
 
 /// A node whose pods may use the claim `shared`.
-async fn stage(directory: &Path, runtime: &Arc<FakeRuntime>) -> Stage {
-    let mut stage = Stage::open(directory, "xebec-fake", runtime.clone()).await;
-    stage.device_claims = vec![DeviceClaim {
+async fn fixture(directory: &Path, runtime: &Arc<FakeRuntime>) -> NodeFixture {
+    let mut fixture = NodeFixture::open(directory, "xebec-fake", runtime.clone()).await;
+    fixture.device_claims = vec![DeviceClaim {
         name: "shared".to_owned(),
         uid: "c1".to_owned(),
         allocated: true,
@@ -31,7 +31,7 @@ async fn stage(directory: &Path, runtime: &Arc<FakeRuntime>) -> Stage {
         reserved: true,
         ..DeviceClaim::default()
     }];
-    stage
+    fixture
 }
 
 fn with_claim(uid: &str) -> Pod {
@@ -44,11 +44,12 @@ fn without_claim(uid: &str) -> Pod {
     pod(uid, &json!({"hostNetwork": true, "hostIPC": true, "containers": [{"name": "a", "image": "busybox"}]}))
 }
 
-/// What the containers of a pod were given to use their devices.
-async fn given(runtime: &FakeRuntime, uid: &str) -> Vec<BTreeSet<String>> {
+/// Returns the CDI devices of each of a pod's containers.
+async fn cdi_devices(runtime: &FakeRuntime, uid: &str) -> Vec<BTreeSet<String>> {
     let containers = runtime.list().await.unwrap().into_iter();
-    let own = containers.filter(|container| container.owner.as_ref().is_some_and(|owner| owner.pod_uid == uid));
-    own.map(|container| container.hardware.claimed).collect()
+    let pod_containers =
+        containers.filter(|container| container.owner.as_ref().is_some_and(|owner| owner.pod_uid == uid));
+    pod_containers.map(|container| container.hardware.claimed).collect()
 }
 
 fn failure(observed: &Observed) -> &str {
@@ -59,146 +60,150 @@ fn failure(observed: &Observed) -> &str {
 }
 
 #[tokio::test]
-async fn devices_are_ready_before_the_first_pod_and_taken_back_after_the_last_whoever_is_restarted() {
+async fn claim_is_prepared_once_and_unprepared_after_the_last_pod_across_restarts() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let driver = FakeDriver::new(directory.path(), DRIVER);
     let running = driver.start();
-    let mut before = stage(directory.path(), &runtime).await;
+    let mut before = fixture(directory.path(), &runtime).await;
     for uid in ["p", "q"] {
         before.assign(&with_claim(uid)).await;
         before.until(uid, "it runs", Observed::any_running).await;
-        assert_eq!(given(&runtime, uid).await, [BTreeSet::from(["example.com/device=shared".to_owned()])]);
+        assert_eq!(cdi_devices(&runtime, uid).await, [BTreeSet::from(["example.com/device=shared".to_owned()])]);
     }
     before.close().await;
     drop(running);
 
     let _running = driver.start();
-    let mut after = stage(directory.path(), &runtime).await;
+    let mut after = fixture(directory.path(), &runtime).await;
     let first = after.until("p", "it still runs", Observed::any_running).await;
     runtime.exit(first.container("a").running().unwrap().pid, 1);
     after.until("p", "it is restarted", |observed| observed.container("a").restart_count() == 1).await;
-    assert!(given(&runtime, "p").await.iter().all(|given| given.len() == 1), "no master has spoken yet");
+    assert!(
+        cdi_devices(&runtime, "p").await.iter().all(|devices| devices.len() == 1),
+        "the devices are restored before any master has sent the pod"
+    );
     after.assign(&deleted(&with_claim("p"), 30)).await;
     after.until("p", "it has stopped", |observed| observed.reported_terminated).await;
-    assert_eq!(driver.log(), ["prepare shop/shared"], "the other pod uses the claim");
+    assert_eq!(driver.log(), ["prepare shop/shared"], "the other pod still uses the claim");
     after.remove("q").await;
-    after.until_gone("q").await;
+    after.until_removed("q").await;
     assert_eq!(driver.log(), ["prepare shop/shared", "unprepare shop/shared"]);
     after.close().await;
 }
 
 #[tokio::test]
-async fn a_claim_that_is_made_anew_waits_until_the_devices_of_the_old_one_are_taken_back() {
+async fn recreated_claim_waits_until_the_old_one_is_unprepared() {
     let directory = tempfile::tempdir().unwrap();
-    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let driver = FakeDriver::new(directory.path(), DRIVER);
     let _running = driver.start();
-    let mut stage = stage(directory.path(), &Arc::new(FakeRuntime::new(&["busybox"]))).await;
-    stage.assign(&with_claim("p")).await;
-    stage.until("p", "it runs", Observed::any_running).await;
-    stage.device_claims[0].uid = "c2".to_owned();
-    stage.assign(&with_claim("q")).await;
-    let told = "old ResourceClaim with same name shared and different UID c1 still exists";
-    stage.until("q", "it waits", |observed| failure(observed).contains(told)).await;
-    stage.remove("p").await;
-    stage.until("q", "it runs", Observed::any_running).await;
+    let mut fixture = fixture(directory.path(), &Arc::new(FakeRuntime::new(&["busybox"]))).await;
+    fixture.assign(&with_claim("p")).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
+    fixture.device_claims[0].uid = "c2".to_owned();
+    fixture.assign(&with_claim("q")).await;
+    let expected = "old ResourceClaim with same name shared and different UID c1 still exists";
+    fixture.until("q", "it waits", |observed| failure(observed).contains(expected)).await;
+    fixture.remove("p").await;
+    fixture.until("q", "it runs", Observed::any_running).await;
     assert_eq!(driver.log(), ["prepare shop/shared", "unprepare shop/shared", "prepare shop/shared"]);
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn what_vanished_pods_had_is_taken_back() {
+async fn claims_of_pods_with_lost_state_are_unprepared() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let driver = FakeDriver::new(directory.path(), DRIVER);
     let _running = driver.start();
-    let mut before = stage(directory.path(), &runtime).await;
+    let mut before = fixture(directory.path(), &runtime).await;
     before.assign(&with_claim("p")).await;
     before.until("p", "it runs", Observed::any_running).await;
     let record = before.node.layout.pod("p");
     before.close().await;
     std::fs::remove_dir_all(record).unwrap();
-    let after = stage(directory.path(), &runtime).await;
-    after.synced(&[]).await;
-    driver.until_asked(&["prepare shop/shared", "unprepare shop/shared"]).await;
+    let after = fixture(directory.path(), &runtime).await;
+    after.set_assigned_pods(&[]).await;
+    driver.wait_for_calls(&["prepare shop/shared", "unprepare shop/shared"]).await;
     after.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_waits_for_its_claim_and_for_the_driver_and_is_told_so() {
+async fn pod_waits_for_its_claim_and_driver_and_reports_why() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let driver = DriverDouble::new(directory.path(), DRIVER);
-    let mut stage = stage(directory.path(), &runtime).await;
-    stage.device_claims[0].allocated = false;
-    stage.assign(&with_claim("p")).await;
-    let lacking = stage.until("p", "its claim has no devices", |observed| !failure(observed).is_empty()).await;
-    assert_eq!(failure(&lacking), "Failed to prepare dynamic resources: ResourceClaim shared: not allocated");
-    stage.device_claims[0].allocated = true;
-    stage.assign(&with_claim("p")).await;
+    let driver = FakeDriver::new(directory.path(), DRIVER);
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    fixture.device_claims[0].allocated = false;
+    fixture.assign(&with_claim("p")).await;
+    let waiting = fixture.until("p", "its claim is not allocated", |observed| !failure(observed).is_empty()).await;
+    assert_eq!(failure(&waiting), "Failed to prepare dynamic resources: ResourceClaim shared: not allocated");
+    fixture.device_claims[0].allocated = true;
+    fixture.assign(&with_claim("p")).await;
     let unregistered = "DRA driver d.example.com is not registered";
-    stage.until("p", "it lacks the driver", |observed| failure(observed).ends_with(unregistered)).await;
-    driver.set_mood(Mood::Refusing);
-    let _running = driver.start_older();
+    fixture.until("p", "its driver is not registered", |observed| failure(observed).ends_with(unregistered)).await;
+    driver.set_behavior(Behavior::Fail);
+    let _running = driver.start_v1beta1();
     let refused = "NodePrepareResources failed for ResourceClaim shared: the device is on fire";
-    stage.until("p", "the driver refuses", |observed| failure(observed).ends_with(refused)).await;
-    driver.set_mood(Mood::Forgetful);
-    stage.images.send_modify(|generation| *generation += 1);
+    fixture.until("p", "the driver returns an error", |observed| failure(observed).ends_with(refused)).await;
+    driver.set_behavior(Behavior::SkipClaim);
+    fixture.images.send_modify(|generation| *generation += 1);
     let skipped = "NodePrepareResources skipped ResourceClaim shared";
-    stage.until("p", "the driver says nothing", |observed| failure(observed).ends_with(skipped)).await;
-    assert!(runtime.log().is_empty(), "no container is made before");
-    driver.set_mood(Mood::Willing);
-    stage.images.send_modify(|generation| *generation += 1);
-    stage.until("p", "it runs", Observed::any_running).await;
-    stage.close().await;
+    fixture.until("p", "the driver omits the claim", |observed| failure(observed).ends_with(skipped)).await;
+    assert!(runtime.log().is_empty(), "no container is created before the devices are prepared");
+    driver.set_behavior(Behavior::Succeed);
+    fixture.images.send_modify(|generation| *generation += 1);
+    fixture.until("p", "it runs", Observed::any_running).await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_driver_that_hangs_holds_up_its_own_pods_only_and_not_their_end() {
+async fn hung_driver_blocks_only_its_own_pods_and_not_their_deletion() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let driver = DriverDouble::new(directory.path(), DRIVER);
-    driver.set_mood(Mood::Hanging);
+    let driver = FakeDriver::new(directory.path(), DRIVER);
+    driver.set_behavior(Behavior::Hang);
     let _running = driver.start();
-    let mut stage = stage(directory.path(), &runtime).await;
-    stage.assign(&with_claim("p")).await;
-    driver.until_asked(&["prepare shop/shared"]).await;
-    stage.assign(&without_claim("q")).await;
-    stage.until("q", "it runs", Observed::any_running).await;
-    stage.assign(&deleted(&with_claim("p"), 30)).await;
-    stage.until("p", "it has stopped", |observed| observed.reported_terminated).await;
-    driver.until_asked(&["prepare shop/shared", "unprepare shop/shared"]).await;
-    stage.close().await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    fixture.assign(&with_claim("p")).await;
+    driver.wait_for_calls(&["prepare shop/shared"]).await;
+    fixture.assign(&without_claim("q")).await;
+    fixture.until("q", "it runs", Observed::any_running).await;
+    fixture.assign(&deleted(&with_claim("p"), 30)).await;
+    fixture.until("p", "it has stopped", |observed| observed.reported_terminated).await;
+    driver.wait_for_calls(&["prepare shop/shared", "unprepare shop/shared"]).await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn the_next_agent_notices_that_a_driver_has_gone() {
+async fn restarted_agent_detects_a_removed_driver() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let driver = FakeDriver::new(directory.path(), DRIVER);
     let running = driver.start();
-    let mut before = stage(directory.path(), &runtime).await;
+    let mut before = fixture(directory.path(), &runtime).await;
     before.assign(&with_claim("p")).await;
     before.until("p", "it runs", Observed::any_running).await;
-    assert!(before.node.device_claims.gone_drivers(now()).is_empty());
+    assert!(before.node.device_claims.unregistered_drivers(now()).is_empty());
     before.close().await;
     drop(running);
-    let after = stage(directory.path(), &runtime).await;
-    let gone = |later: u64| after.node.device_claims.gone_drivers(now().after(Duration::from_secs(later)));
-    assert!(gone(0).is_empty(), "it may still come");
-    assert_eq!(gone(60), [DRIVER]);
+    let after = fixture(directory.path(), &runtime).await;
+    let removed_after =
+        |later: u64| after.node.device_claims.unregistered_drivers(now().after(Duration::from_secs(later)));
+    assert!(removed_after(0).is_empty(), "the driver may still register");
+    assert_eq!(removed_after(60), [DRIVER]);
     after.close().await;
 }
 
 #[tokio::test]
-async fn monitoring_hears_which_container_has_which_device() {
+async fn pod_resources_api_lists_claimed_devices() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let driver = DriverDouble::new(directory.path(), DRIVER);
+    let driver = FakeDriver::new(directory.path(), DRIVER);
     let _running = driver.start();
-    let mut stage = stage(directory.path(), &runtime).await;
-    stage.assign(&with_claim("p")).await;
-    stage.until("p", "it runs", Observed::any_running).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    fixture.assign(&with_claim("p")).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
     let device = ClaimedDevice {
         cdi_devices: vec![CdiDevice { name: "example.com/device=shared".to_owned() }],
         driver: DRIVER.to_owned(),
@@ -206,10 +211,10 @@ async fn monitoring_hears_which_container_has_which_device() {
         name: "of-shared".to_owned(),
     };
     let (claim, namespace) = ("shared".to_owned(), "shop".to_owned());
-    let listed = Lister { node: stage.node.clone(), pods: stage.pods.clone() }.describe_all();
+    let listed = subsystems::pod_resources_lister(&fixture.node, fixture.pods.clone()).describe_all();
     assert_eq!(
         listed[0].containers[0].dynamic_resources,
         [DynamicResource { claim, namespace, devices: vec![device] }]
     );
-    stage.close().await;
+    fixture.close().await;
 }

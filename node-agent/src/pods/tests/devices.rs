@@ -1,4 +1,4 @@
-//! Pods with devices that a plugin manages.
+//! Tests pods that use devices from a device plugin.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,111 +6,116 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
-use xebec_node_plan::numa::ReservedMemory;
 use xebec_node_plan::pod::observed::{ContainerPhase, Observed};
+use xebec_node_plan::resources::numa::ReservedMemory;
 use xebec_proto::pod_resources::pod_resources_lister_client::PodResourcesListerClient;
 use xebec_proto::pod_resources::pod_resources_lister_server::PodResourcesLister;
 use xebec_proto::pod_resources::{
     AllocatableRequest, ContainerDevices, ContainerMemory, ContainerResources, GetRequest, ListRequest, PodResources,
 };
 
-use super::double::NamedTokens;
-use super::stage::{Stage, deleted, pod};
+use super::fakes::FakeTokenIssuer;
+use super::fixture::{NodeFixture, deleted, pod};
+use crate::agent::subsystems;
 use crate::config::AgentConfig;
-use crate::containerd::Owner;
+use crate::containerd::ContainerOwner;
 use crate::containerd::fake::FakeRuntime;
-use crate::devices::double::{PluginDouble, RESOURCE, Taking, until_served, until_there_are};
-use crate::pod_resources::{self, Lister};
+use crate::kubelet_api::pod_resources;
+use crate::resources::devices::fake::{FakePlugin, RESOURCE, RegistrationTask, wait_for_amounts, wait_for_socket};
 use crate::unix_socket::channel;
 
-fn wants(count: u32) -> Value {
+fn spec_with_gpus(count: u32) -> Value {
     let container = json!({"name": "a", "image": "busybox", "resources": {"limits": {RESOURCE: count.to_string()}}});
     json!({"hostNetwork": true, "hostIPC": true, "containers": [container]})
 }
 
 fn gpu(runtime: &FakeRuntime, uid: &str, attempt: u32) -> String {
-    runtime.env(&Owner { pod_uid: uid.to_owned(), container: "a".to_owned(), attempt })["GPU"].clone()
+    runtime.env(&ContainerOwner { pod_uid: uid.to_owned(), container: "a".to_owned(), attempt })["GPU"].clone()
 }
 
 #[tokio::test]
-async fn containers_have_devices_of_their_own_whoever_is_started_again() {
+async fn device_assignments_are_exclusive_and_survive_restarts() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let plugin = PluginDouble::new(directory.path(), &["0", "1"]);
-    let mut before = Stage::open(directory.path(), "xebec-fake", runtime.clone()).await;
-    let taking = Taking::begin(&before.node.config, &before.node.devices);
+    let plugin = FakePlugin::new(directory.path(), &["0", "1"]);
+    let mut before = NodeFixture::open(directory.path(), "xebec-fake", runtime.clone()).await;
+    let registration = RegistrationTask::start(&before.node.config, &before.node.devices);
     let running = plugin.start().await;
-    until_there_are(&before.node.devices, 2, 2).await;
-    before.assign(&pod("p", &wants(1))).await;
+    wait_for_amounts(&before.node.devices, 2, 2).await;
+    before.assign(&pod("p", &spec_with_gpus(1))).await;
     let first = before.until("p", "it runs", Observed::any_running).await;
     runtime.exit(first.container("a").running().unwrap().pid, 1);
     before.until("p", "it is restarted", |observed| observed.container("a").restart_count() == 1).await;
     assert_eq!(gpu(&runtime, "p", 1), "1");
     assert_eq!(plugin.log(), ["prefer among 0,1", "allocate 1", "prepare 1", "prepare 1"]);
-    before.assign(&pod("q", &wants(2))).await;
-    let is_held = |observed: &Observed| matches!(observed.container("a").phase, ContainerPhase::Waiting(Some(_)));
-    before.until("q", "it was tried", is_held).await;
+    before.assign(&pod("q", &spec_with_gpus(2))).await;
+    let is_waiting = |observed: &Observed| matches!(observed.container("a").phase, ContainerPhase::Waiting(Some(_)));
+    before.until("q", "its container is waiting", is_waiting).await;
     let waiting = before.status("q").container_statuses.unwrap()[0].state.clone().unwrap().waiting.unwrap();
-    let why = "example.com/gpu: 2 requested, 1 healthy and free on this node";
+    let message = "example.com/gpu: 2 requested, 1 healthy and free on this node";
     assert_eq!(
         (waiting.reason.as_deref(), waiting.message.as_deref()),
-        (Some("CreateContainerConfigError"), Some(why))
+        (Some("CreateContainerConfigError"), Some(message))
     );
     before.close().await;
-    taking.end().await;
+    registration.shutdown().await;
     drop(running);
 
-    let mut after = Stage::open(directory.path(), "xebec-fake", runtime.clone()).await;
-    let taking = Taking::begin(&after.node.config, &after.node.devices);
+    let mut after = NodeFixture::open(directory.path(), "xebec-fake", runtime.clone()).await;
+    let registration = RegistrationTask::start(&after.node.config, &after.node.devices);
     let _running = plugin.start().await;
-    until_there_are(&after.node.devices, 2, 2).await;
-    after.assign(&pod("r", &wants(1))).await;
+    wait_for_amounts(&after.node.devices, 2, 2).await;
+    after.assign(&pod("r", &spec_with_gpus(1))).await;
     after.until("r", "it runs", Observed::any_running).await;
-    assert_eq!(gpu(&runtime, "r", 0), "0", "the other one is in use");
-    after.assign(&deleted(&pod("p", &wants(1)), 30)).await;
+    assert_eq!(gpu(&runtime, "r", 0), "0", "the other device is in use");
+    after.assign(&deleted(&pod("p", &spec_with_gpus(1)), 30)).await;
     after.until("p", "it has stopped", |observed| observed.reported_terminated).await;
-    after.assign(&pod("s", &wants(1))).await;
+    after.assign(&pod("s", &spec_with_gpus(1))).await;
     after.until("s", "it runs", Observed::any_running).await;
     assert_eq!(gpu(&runtime, "s", 0), "1");
     after.close().await;
-    taking.end().await;
+    registration.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_plugin_may_announce_itself_among_all_plugins_of_the_node() {
+async fn device_plugin_can_register_through_the_plugin_watcher() {
     let directory = tempfile::tempdir().unwrap();
-    let mut stage = Stage::open(directory.path(), "xebec-fake", Arc::new(FakeRuntime::new(&["busybox"]))).await;
-    let taking = Taking::begin(&stage.node.config, &stage.node.devices);
-    let plugin = PluginDouble::new(directory.path(), &["0"]);
+    let mut fixture = NodeFixture::open(directory.path(), "xebec-fake", Arc::new(FakeRuntime::new(&["busybox"]))).await;
+    let registration = RegistrationTask::start(&fixture.node.config, &fixture.node.devices);
+    let plugin = FakePlugin::new(directory.path(), &["0"]);
     let running = plugin.announce();
-    until_there_are(&stage.node.devices, 1, 1).await;
-    stage.assign(&pod("p", &wants(1))).await;
-    stage.until("p", "it runs", Observed::any_running).await;
+    wait_for_amounts(&fixture.node.devices, 1, 1).await;
+    fixture.assign(&pod("p", &spec_with_gpus(1))).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
     assert_eq!(plugin.log(), ["allocate 0", "prepare 0"]);
     drop(running);
-    until_there_are(&stage.node.devices, 1, 0).await;
+    wait_for_amounts(&fixture.node.devices, 1, 0).await;
     let _running = plugin.announce();
-    until_there_are(&stage.node.devices, 1, 1).await;
-    stage.close().await;
-    taking.end().await;
+    wait_for_amounts(&fixture.node.devices, 1, 1).await;
+    fixture.close().await;
+    registration.shutdown().await;
 }
 
 #[tokio::test]
-async fn monitoring_hears_which_pod_has_which_device() {
+async fn pod_resources_api_lists_assigned_devices() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = Stage::open(directory.path(), "xebec-fake", runtime.clone()).await;
-    let taking = Taking::begin(&stage.node.config, &stage.node.devices);
-    let plugin = PluginDouble::new(directory.path(), &["0", "1"]);
+    let mut fixture = NodeFixture::open(directory.path(), "xebec-fake", runtime.clone()).await;
+    let registration = RegistrationTask::start(&fixture.node.config, &fixture.node.devices);
+    let plugin = FakePlugin::new(directory.path(), &["0", "1"]);
     let _running = plugin.start().await;
-    until_there_are(&stage.node.devices, 2, 2).await;
+    wait_for_amounts(&fixture.node.devices, 2, 2).await;
     let stop = CancellationToken::new();
-    let serving = tokio::spawn(pod_resources::serve(stage.node.clone(), stage.pods.clone(), stop.clone()));
-    stage.assign(&pod("p", &wants(1))).await;
-    stage.until("p", "it runs", Observed::any_running).await;
+    let serving = tokio::spawn(pod_resources::serve(
+        fixture.node.config.kubelet_dir(),
+        subsystems::pod_resources_lister(&fixture.node, fixture.pods.clone()),
+        stop.clone(),
+    ));
+    fixture.assign(&pod("p", &spec_with_gpus(1))).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
 
     let socket = directory.path().join("kubelet/pod-resources/kubelet.sock");
-    until_served(&socket).await;
+    wait_for_socket(&socket).await;
     let mut client = PodResourcesListerClient::new(channel(&socket));
     let device =
         |id: &str| ContainerDevices { resource: RESOURCE.to_owned(), ids: vec![id.to_owned()], topology: None };
@@ -118,62 +123,64 @@ async fn monitoring_hears_which_pod_has_which_device() {
     let expect = PodResources { name: "p".to_owned(), namespace: "shop".to_owned(), containers: vec![a] };
     let listed = client.list(ListRequest {}).await.unwrap().into_inner();
     assert_eq!(listed.pods, std::slice::from_ref(&expect));
-    let asked = |pod: &str| GetRequest { pod: pod.to_owned(), namespace: "shop".to_owned() };
-    assert_eq!(client.get(asked("p")).await.unwrap().into_inner().pod, Some(expect));
-    assert_eq!(client.get(asked("q")).await.unwrap_err().message(), "pod q in namespace shop not found");
+    let request = |pod: &str| GetRequest { pod: pod.to_owned(), namespace: "shop".to_owned() };
+    assert_eq!(client.get(request("p")).await.unwrap().into_inner().pod, Some(expect));
+    assert_eq!(client.get(request("q")).await.unwrap_err().message(), "pod q in namespace shop not found");
     let allocatable = client.get_allocatable_resources(AllocatableRequest {}).await.unwrap().into_inner();
     assert_eq!(allocatable.devices, [device("0"), device("1")]);
     stop.cancel();
     serving.await.unwrap();
-    stage.close().await;
-    taking.end().await;
+    fixture.close().await;
+    registration.shutdown().await;
 }
 
 #[tokio::test]
-async fn monitoring_hears_which_memory_a_container_has() {
+async fn pod_resources_api_lists_pinned_memory() {
     let directory = tempfile::tempdir().unwrap();
     let numa_memory = Some(ReservedMemory::default());
-    let config = AgentConfig { numa_memory, ..Stage::config(directory.path(), "xebec-fake") };
+    let config = AgentConfig { numa_memory, ..NodeFixture::config(directory.path(), "xebec-fake") };
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = Stage::open_as(config, runtime, Arc::new(NamedTokens)).await;
+    let mut fixture = NodeFixture::open_with_config(config, runtime, Arc::new(FakeTokenIssuer)).await;
     let amounts = json!({"cpu": "10m", "memory": "16Mi"});
     let container = json!({"name": "a", "image": "busybox", "resources": {"requests": amounts, "limits": amounts}});
-    let shares = json!({"name": "b", "image": "busybox"});
-    stage.assign(&pod("p", &json!({"hostNetwork": true, "hostIPC": true, "containers": [container]}))).await;
-    stage.assign(&pod("q", &json!({"hostNetwork": true, "hostIPC": true, "containers": [shares]}))).await;
+    let shared = json!({"name": "b", "image": "busybox"});
+    fixture.assign(&pod("p", &json!({"hostNetwork": true, "hostIPC": true, "containers": [container]}))).await;
+    fixture.assign(&pod("q", &json!({"hostNetwork": true, "hostIPC": true, "containers": [shared]}))).await;
     for uid in ["p", "q"] {
-        stage.until(uid, "it is known", |_| true).await;
+        fixture.until(uid, "its worker exists", |_| true).await;
     }
-    let lister = Lister { node: stage.node.clone(), pods: stage.pods.clone() };
+    let lister = subsystems::pod_resources_lister(&fixture.node, fixture.pods.clone());
     let listed = lister.describe_all().into_iter().flat_map(|pod| pod.containers);
     let memory = |memory: Vec<ContainerMemory>| {
-        let one = |one: ContainerMemory| (one.memory_type, one.size, one.topology.map(|topology| topology.nodes.len()));
-        memory.into_iter().map(one).collect::<Vec<_>>()
+        let entry = |entry: ContainerMemory| {
+            (entry.memory_type, entry.size, entry.topology.map(|topology| topology.nodes.len()))
+        };
+        memory.into_iter().map(entry).collect::<Vec<_>>()
     };
     let found: BTreeMap<_, _> = listed.map(|container| (container.name, memory(container.memory))).collect();
-    assert_eq!(found["a"], [("memory".to_owned(), 16 << 20, Some(1))], "of one NUMA node");
-    assert!(found["b"].is_empty(), "it uses that of all: {found:?}");
+    assert_eq!(found["a"], [("memory".to_owned(), 16 << 20, Some(1))], "the memory is on one NUMA node");
+    assert!(found["b"].is_empty(), "a shared container has no pinned memory: {found:?}");
     let allocatable = lister.get_allocatable_resources(Request::new(AllocatableRequest {})).await.unwrap().into_inner();
-    assert!(allocatable.memory.iter().any(|one| one.memory_type == "memory" && one.size >= 16 << 20));
-    stage.close().await;
+    assert!(allocatable.memory.iter().any(|entry| entry.memory_type == "memory" && entry.size >= 16 << 20));
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_plugin_that_hangs_holds_up_its_own_pods_only() {
+async fn hung_plugin_blocks_only_its_own_pods() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = Stage::open(directory.path(), "xebec-fake", runtime.clone()).await;
-    let taking = Taking::begin(&stage.node.config, &stage.node.devices);
-    let plugin = PluginDouble::new(directory.path(), &["0"]);
+    let mut fixture = NodeFixture::open(directory.path(), "xebec-fake", runtime.clone()).await;
+    let registration = RegistrationTask::start(&fixture.node.config, &fixture.node.devices);
+    let plugin = FakePlugin::new(directory.path(), &["0"]);
     let _running = plugin.start().await;
-    until_there_are(&stage.node.devices, 1, 1).await;
+    wait_for_amounts(&fixture.node.devices, 1, 1).await;
     plugin.set_hanging(true);
-    stage.assign(&pod("p", &wants(1))).await;
-    plugin.until_asked("allocate 0").await;
-    stage.assign(&pod("q", &wants(0))).await;
-    stage.until("q", "it runs", Observed::any_running).await;
+    fixture.assign(&pod("p", &spec_with_gpus(1))).await;
+    plugin.wait_for_call("allocate 0").await;
+    fixture.assign(&pod("q", &spec_with_gpus(0))).await;
+    fixture.until("q", "it runs", Observed::any_running).await;
     plugin.set_hanging(false);
-    stage.until("p", "it runs", Observed::any_running).await;
-    stage.close().await;
-    taking.end().await;
+    fixture.until("p", "it runs", Observed::any_running).await;
+    fixture.close().await;
+    registration.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! Whole pods on the fake runtime. They share the node's network, so that no privilege is needed.
+//! Tests whole pods on the fake runtime. They use the host network, so no privileges are needed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use xebec_node_plan::pod::observed::{Observed, Preparation};
 use xebec_proto::v1::{ProbeKind, Reference};
 use xebec_test_support::wait;
 
-use super::double::{FallsSilent, NamedTokens};
-use super::stage::{PATIENCE, Stage, deleted, pod};
+use super::fakes::{FakeTokenIssuer, StallingTokenIssuer};
+use super::fixture::{NodeFixture, TEST_TIMEOUT, deleted, pod};
 use crate::config::AgentConfig;
 use crate::containerd::fake::FakeRuntime;
-use crate::containerd::{Owner, Runtime};
+use crate::containerd::{ContainerOwner, Runtime};
 
-async fn stage(directory: &Path, runtime: &Arc<FakeRuntime>) -> Stage {
-    Stage::open(directory, "xebec-fake", runtime.clone()).await
+async fn fixture(directory: &Path, runtime: &Arc<FakeRuntime>) -> NodeFixture {
+    NodeFixture::open(directory, "xebec-fake", runtime.clone()).await
 }
 
 fn spec(container: serde_json::Value) -> serde_json::Value {
@@ -24,278 +24,282 @@ fn spec(container: serde_json::Value) -> serde_json::Value {
 }
 
 fn pid(observed: &Observed) -> u32 {
-    observed.container("a").running().expect("it runs").pid
+    observed.container("a").running().unwrap().pid
 }
 
-fn owner(uid: &str, attempt: u32) -> Owner {
-    Owner { pod_uid: uid.into(), container: "a".into(), attempt }
+fn owner(uid: &str, attempt: u32) -> ContainerOwner {
+    ContainerOwner { pod_uid: uid.into(), container: "a".into(), attempt }
 }
 
 #[tokio::test]
-async fn a_container_that_ends_is_started_again_and_a_deleted_pod_leaves_nothing() {
+async fn exited_container_is_restarted_and_a_deleted_pod_is_cleaned_up() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let pod = pod("p", &spec(json!({"name": "a", "image": "busybox"})));
-    stage.assign(&pod).await;
-    let first = stage.until("p", "it runs", Observed::any_running).await;
+    fixture.assign(&pod).await;
+    let first = fixture.until("p", "it runs", Observed::any_running).await;
     runtime.exit(pid(&first), 3);
-    let second = stage.until("p", "it is restarted", |observed| observed.container("a").restart_count() == 1).await;
+    let second = fixture.until("p", "it is restarted", |observed| observed.container("a").restart_count() == 1).await;
     assert_eq!(second.container("a").last.as_ref().unwrap().code, 3);
-    stage.assign(&deleted(&pod, 30)).await;
-    stage.until("p", "it has stopped", |observed| observed.reported_terminated).await;
-    stage.remove("p").await;
-    stage.until_gone("p").await;
-    let done = ["create a 0", "create a 1", "delete a 0", "signal 15 a", "delete a 1"];
-    assert_eq!(runtime.log(), done);
-    assert_eq!(std::fs::read_dir(stage.node.layout.pods()).unwrap().count(), 0);
-    assert_eq!(std::fs::read_dir(stage.node.layout.logs()).unwrap().count(), 0);
-    stage.close().await;
+    fixture.assign(&deleted(&pod, 30)).await;
+    fixture.until("p", "it has stopped", |observed| observed.reported_terminated).await;
+    fixture.remove("p").await;
+    fixture.until_removed("p").await;
+    let expected_calls = ["create a 0", "create a 1", "delete a 0", "signal 15 a", "delete a 1"];
+    assert_eq!(runtime.log(), expected_calls);
+    assert_eq!(std::fs::read_dir(fixture.node.layout.pods()).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(fixture.node.layout.logs()).unwrap().count(), 0);
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_container_that_cannot_be_started_again_leaves_nothing_of_the_one_before() {
+async fn failed_restart_still_deletes_the_previous_instance() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    stage.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
-    let first = stage.until("p", "it runs", Observed::any_running).await;
-    runtime.refuse_starts();
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    fixture.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
+    let first = fixture.until("p", "it runs", Observed::any_running).await;
+    runtime.fail_starts();
     runtime.exit(pid(&first), 3);
-    let refused = |observed: &Observed| observed.container("a").exit().is_some_and(|exit| exit.reason == "StartError");
-    stage.until("p", "it cannot be started", refused).await;
+    let has_start_error =
+        |observed: &Observed| observed.container("a").exit().is_some_and(|exit| exit.reason == "StartError");
+    fixture.until("p", "it cannot be started", has_start_error).await;
     assert_eq!(runtime.log(), ["create a 0", "create a 1", "delete a 1", "delete a 0"]);
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_with_the_nodes_ipc_has_its_shared_memory() {
+async fn host_ipc_pod_mounts_the_host_shared_memory() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    stage.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
-    stage.until("p", "it runs", Observed::any_running).await;
-    let made = runtime.spec(&owner("p", 0));
-    let memory = made.mounts.iter().find(|mount| mount.is_at("/dev/shm")).expect("it is mounted");
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    fixture.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
+    let oci_spec = runtime.spec(&owner("p", 0));
+    let memory = oci_spec.mounts.iter().find(|mount| mount.is_at("/dev/shm")).expect("it is mounted");
     assert_eq!((memory.source.as_path(), memory.read_only), (Path::new("/dev/shm"), false));
-    assert_eq!(made.namespaces.ipc, None, "it has none of its own");
-    stage.close().await;
+    assert_eq!(oci_spec.namespaces.ipc, None, "the pod has no IPC namespace of its own");
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_node_may_start_containers_again_sooner_than_others() {
+async fn maximum_restart_back_off_is_configurable() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
     let longest_back_off = Duration::from_secs(7);
-    let config = AgentConfig { longest_back_off, ..Stage::config(directory.path(), "xebec-fake") };
-    let mut stage = Stage::open_as(config, runtime.clone(), Arc::new(NamedTokens)).await;
-    stage.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
-    let first = stage.until("p", "it runs", Observed::any_running).await;
+    let config = AgentConfig { longest_back_off, ..NodeFixture::config(directory.path(), "xebec-fake") };
+    let mut fixture = NodeFixture::open_with_config(config, runtime.clone(), Arc::new(FakeTokenIssuer)).await;
+    fixture.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
+    let first = fixture.until("p", "it runs", Observed::any_running).await;
     runtime.exit(pid(&first), 3);
-    let waits_less = |observed: &Observed| {
+    let has_capped_back_off = |observed: &Observed| {
         let record = observed.container("a");
-        record.restart_count() == 1 && record.back_off.delay(crate::node::now()) == longest_back_off
+        record.restart_count() == 1 && record.back_off.delay(xebec_node_host::clock::now()) == longest_back_off
     };
-    stage.until("p", "the next time it waits for so long", waits_less).await;
-    stage.close().await;
+    fixture.until("p", "its next back-off is capped at the configured maximum", has_capped_back_off).await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn who_fails_without_a_word_is_explained_by_the_end_of_the_log() {
+async fn termination_message_falls_back_to_the_log_on_error() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let container = json!({"name": "a", "image": "busybox", "terminationMessagePolicy": "FallbackToLogsOnError"});
     let mut job = spec(container);
     job["restartPolicy"] = json!("Never");
     for (uid, code, written, expect) in [("p", 1, "", "it leaks\n"), ("q", 0, "", ""), ("r", 1, "sunk", "sunk")] {
-        stage.assign(&pod(uid, &job)).await;
-        let running = stage.until(uid, "it runs", Observed::any_running).await;
-        let directory = stage.node.layout.pod(uid);
+        fixture.assign(&pod(uid, &job)).await;
+        let running = fixture.until(uid, "it runs", Observed::any_running).await;
+        let directory = fixture.node.layout.pod(uid);
         std::fs::write(directory.join("fifo/a-0.out"), "it leaks\n").unwrap();
         std::fs::write(directory.join("etc/termination-a"), written).unwrap();
         runtime.exit(pid(&running), code);
-        let ended = stage.until(uid, "it has ended", |observed| observed.container("a").exit().is_some()).await;
+        let ended = fixture.until(uid, "it has exited", |observed| observed.container("a").exit().is_some()).await;
         assert_eq!(ended.container("a").exit().unwrap().message, expect);
     }
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_that_shares_its_processes_is_looked_into() {
+async fn ephemeral_container_runs_in_a_pod_with_a_shared_process_namespace() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    let mut wanted = spec(json!({"name": "a", "image": "busybox"}));
-    wanted["shareProcessNamespace"] = json!(true);
-    stage.assign(&pod("p", &wanted)).await;
-    stage.until("p", "it runs", Observed::any_running).await;
-    wanted["ephemeralContainers"] = json!([{"name": "look", "image": "busybox"}]);
-    let looked_into = pod("p", &wanted);
-    stage.assign(&looked_into).await;
-    stage.until("p", "somebody looks", |observed| observed.container("look").running().is_some()).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    let mut pod_spec = spec(json!({"name": "a", "image": "busybox"}));
+    pod_spec["shareProcessNamespace"] = json!(true);
+    fixture.assign(&pod("p", &pod_spec)).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
+    pod_spec["ephemeralContainers"] = json!([{"name": "look", "image": "busybox"}]);
+    let debugged = pod("p", &pod_spec);
+    fixture.assign(&debugged).await;
+    fixture.until("p", "the ephemeral container runs", |observed| observed.container("look").running().is_some()).await;
     assert_eq!(runtime.log(), ["create (init) 0", "create a 0", "create look 0"]);
-    stage.assign(&deleted(&looked_into, 30)).await;
-    stage.until("p", "it has stopped", |observed| observed.reported_terminated).await;
+    fixture.assign(&deleted(&debugged, 30)).await;
+    fixture.until("p", "it has stopped", |observed| observed.reported_terminated).await;
     assert_eq!(runtime.log()[3..], ["signal 15 a", "signal 15 look", "delete look 0", "delete a 0", "delete (init) 0"]);
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_whose_port_another_has_fails_at_once_and_one_whose_port_is_given_up_does_not() {
+async fn host_port_conflict_rejects_a_pod_unless_the_holder_is_terminating() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let port = json!({"containerPort": 80, "hostPort": 80, "protocol": "TCP"});
-    let wanted = spec(json!({"name": "a", "image": "busybox", "ports": [port]}));
-    let first = pod("first", &wanted);
-    stage.assign(&first).await;
-    stage.until("first", "it runs", Observed::any_running).await;
-    stage.assign(&pod("second", &wanted)).await;
-    stage.until("second", "it is refused", |observed| observed.departure().is_some()).await;
-    let status = stage.status("second");
+    let pod_spec = spec(json!({"name": "a", "image": "busybox", "ports": [port]}));
+    let first = pod("first", &pod_spec);
+    fixture.assign(&first).await;
+    fixture.until("first", "it runs", Observed::any_running).await;
+    fixture.assign(&pod("second", &pod_spec)).await;
+    fixture.until("second", "it is rejected", |observed| observed.termination_reason().is_some()).await;
+    let status = fixture.status("second");
     assert_eq!((status.phase.as_deref(), status.reason.as_deref()), (Some("Failed"), Some("NodePorts")));
-    stage.assign(&deleted(&first, 30)).await;
-    stage.assign(&pod("third", &wanted)).await;
-    stage.until("third", "it runs", Observed::any_running).await;
-    stage.close().await;
+    fixture.assign(&deleted(&first, 30)).await;
+    fixture.assign(&pod("third", &pod_spec)).await;
+    fixture.until("third", "it runs", Observed::any_running).await;
+    fixture.close().await;
 }
 
 #[tokio::test]
 async fn a_pod_waits_for_its_image_and_starts_when_it_arrives() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&[]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let never = json!({"name": "a", "image": "shop/till:1", "imagePullPolicy": "Never"});
-    stage.assign(&pod("p", &spec(never))).await;
-    stage.until("p", "it was tried", |observed| observed.containers.contains_key("a")).await;
-    let statuses = stage.status("p").container_statuses.unwrap();
+    fixture.assign(&pod("p", &spec(never))).await;
+    fixture.until("p", "a start was attempted", |observed| observed.containers.contains_key("a")).await;
+    let statuses = fixture.status("p").container_statuses.unwrap();
     let waiting = statuses[0].state.as_ref().unwrap().waiting.as_ref().unwrap();
     assert_eq!(waiting.reason.as_deref(), Some("ErrImageNeverPull"));
     runtime.add_image("shop/till:1");
-    stage.images.send_modify(|generation| *generation += 1);
-    stage.until("p", "it runs", Observed::any_running).await;
-    stage.close().await;
+    fixture.images.send_modify(|generation| *generation += 1);
+    fixture.until("p", "it runs", Observed::any_running).await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn the_next_agent_takes_up_what_runs_and_removes_what_belongs_to_nobody() {
+async fn restarted_agent_adopts_running_pods_and_removes_orphaned_containers() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut before = stage(directory.path(), &runtime).await;
+    let mut before = fixture(directory.path(), &runtime).await;
     let pod = pod("p", &spec(json!({"name": "a", "image": "busybox"})));
     before.assign(&pod).await;
     let first = before.until("p", "it runs", Observed::any_running).await;
     before.close().await;
 
-    let mut after = stage(directory.path(), &runtime).await;
+    let mut after = fixture(directory.path(), &runtime).await;
     assert_eq!(after.adopted, 1);
     after.assign(&pod).await;
-    let taken_up = after.until("p", "it runs", Observed::any_running).await;
-    assert_eq!((pid(&taken_up), taken_up.container("a").restart_count()), (pid(&first), 0));
-    assert_eq!(runtime.log(), ["create a 0"], "nothing was touched");
+    let adopted = after.until("p", "it runs", Observed::any_running).await;
+    assert_eq!((pid(&adopted), adopted.container("a").restart_count()), (pid(&first), 0));
+    assert_eq!(runtime.log(), ["create a 0"], "the container was left untouched");
     after.close().await;
 
     std::fs::remove_dir_all(directory.path().join("pods/p")).unwrap();
-    let last = stage(directory.path(), &runtime).await;
+    let last = fixture(directory.path(), &runtime).await;
     assert_eq!(last.adopted, 0);
     assert_eq!(runtime.log(), ["create a 0", "delete a 0"]);
     last.close().await;
 }
 
 #[tokio::test]
-async fn an_end_during_the_agents_absence_is_noticed() {
+async fn container_exit_while_the_agent_is_down_is_detected() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut before = stage(directory.path(), &runtime).await;
+    let mut before = fixture(directory.path(), &runtime).await;
     let job = json!({"hostNetwork": true, "hostIPC": true, "restartPolicy": "Never",
         "containers": [{"name": "a", "image": "busybox"}]});
     before.assign(&pod("p", &job)).await;
     let running = before.until("p", "it runs", Observed::any_running).await;
     before.close().await;
     runtime.exit(pid(&running), 0);
-    let after = stage(directory.path(), &runtime).await;
+    let after = fixture(directory.path(), &runtime).await;
     after.until("p", "it is done", |observed| observed.sandbox == Preparation::Absent).await;
     assert_eq!(after.status("p").phase.as_deref(), Some("Succeeded"));
     after.close().await;
 }
 
 #[tokio::test]
-async fn a_runtime_that_is_away_delays_but_breaks_nothing() {
+async fn pod_removal_completes_after_a_runtime_outage() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let pod = pod("p", &spec(json!({"name": "a", "image": "busybox"})));
-    stage.assign(&pod).await;
-    let running = stage.until("p", "it runs", Observed::any_running).await;
-    runtime.set_away(true);
+    fixture.assign(&pod).await;
+    let running = fixture.until("p", "it runs", Observed::any_running).await;
+    runtime.set_unavailable(true);
     runtime.exit(pid(&running), 1);
-    stage.remove("p").await;
-    runtime.set_away(false);
-    stage.until_gone("p").await;
+    fixture.remove("p").await;
+    runtime.set_unavailable(false);
+    fixture.until_removed("p").await;
     assert!(runtime.list().await.unwrap().is_empty());
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_stubborn_container_is_killed_at_the_end_of_its_grace() {
+async fn container_that_ignores_sigterm_is_killed_after_its_grace_period() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    runtime.set_stubborn();
-    let mut stage = stage(directory.path(), &runtime).await;
+    runtime.ignore_sigterm();
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let hook = json!({"preStop": {"exec": {"command": ["bye"]}}});
     let pod = pod("p", &spec(json!({"name": "a", "image": "busybox", "lifecycle": hook})));
-    stage.assign(&pod).await;
-    stage.until("p", "it runs", Observed::any_running).await;
-    stage.assign(&deleted(&pod, 1)).await;
-    stage.until("p", "it has stopped", |observed| observed.reported_terminated).await;
+    fixture.assign(&pod).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
+    fixture.assign(&deleted(&pod, 1)).await;
+    fixture.until("p", "it has stopped", |observed| observed.reported_terminated).await;
     assert_eq!(runtime.log(), ["create a 0", "exec a: bye", "signal 15 a", "signal 9 a", "delete a 0"]);
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
 async fn config_maps_reach_environment_and_files_and_files_follow_changes() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    let mut wanted = spec(json!({"name": "a", "image": "busybox",
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    let mut pod_spec = spec(json!({"name": "a", "image": "busybox",
         "env": [{"name": "COLOUR", "valueFrom": {"configMapKeyRef": {"name": "m", "key": "colour"}}}]}));
-    wanted["volumes"] = json!([{"name": "v", "configMap": {"name": "m"}}]);
-    stage.assign(&pod("p", &wanted)).await;
+    pod_spec["volumes"] = json!([{"name": "v", "configMap": {"name": "m"}}]);
+    fixture.assign(&pod("p", &pod_spec)).await;
     let failed = |observed: &Observed| matches!(observed.volumes, Preparation::Failed(_));
-    stage.until("p", "it waits for the map", failed).await;
-    stage.refer(config_map("blue")).await;
-    stage.until("p", "it runs", Observed::any_running).await;
+    fixture.until("p", "it waits for the ConfigMap", failed).await;
+    fixture.send_reference(config_map("blue")).await;
+    fixture.until("p", "it runs", Observed::any_running).await;
     assert_eq!(runtime.env(&owner("p", 0))["COLOUR"], "blue");
-    let file = stage.node.layout.pod("p").join("volumes/v/colour");
+    let file = fixture.node.layout.pod("p").join("volumes/v/colour");
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "blue");
     let mut times = Vec::new();
     for colour in ["red", "green", "yellow", "white", "black"] {
-        let told = Instant::now();
-        stage.refer(config_map(colour)).await;
-        assert!(wait::becomes_true_async(PATIENCE, || holds(&file, colour)).await, "the file follows");
-        times.push(told.elapsed());
+        let sent_at = Instant::now();
+        fixture.send_reference(config_map(colour)).await;
+        assert!(wait::becomes_true_async(TEST_TIMEOUT, || file_contains(&file, colour)).await, "the file is updated");
+        times.push(sent_at.elapsed());
     }
     times.sort();
-    assert!(times[2] < Duration::from_secs(1), "a busy machine may hold up some of them: {times:?}");
-    stage.close().await;
+    assert!(
+        times[2] < Duration::from_secs(1),
+        "the median update is fast, even if a busy machine delays some: {times:?}"
+    );
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_waits_for_the_certificates_that_it_shows() {
+async fn pod_waits_for_its_projected_cluster_trust_bundle() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    let mut wanted = spec(json!({"name": "a", "image": "busybox"}));
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    let mut pod_spec = spec(json!({"name": "a", "image": "busybox"}));
     let bundle = json!({"signerName": "shop.example/internal", "labelSelector": {}, "path": "ca.pem"});
-    wanted["volumes"] = json!([{"name": "v", "projected": {"sources": [{"clusterTrustBundle": bundle}]}}]);
-    stage.assign(&pod("p", &wanted)).await;
+    pod_spec["volumes"] = json!([{"name": "v", "projected": {"sources": [{"clusterTrustBundle": bundle}]}}]);
+    fixture.assign(&pod("p", &pod_spec)).await;
     let failed = |observed: &Observed| matches!(observed.volumes, Preparation::Failed(_));
-    stage.until("p", "it waits for the bundle", failed).await;
+    fixture.until("p", "it waits for the bundle", failed).await;
     let json = json!({"apiVersion": "certificates.k8s.io/v1beta1", "kind": "ClusterTrustBundle",
         "metadata": {"name": "shop.example:internal:v1"}, "spec": {"trustBundle": ""}});
-    stage
-        .refer(Reference {
+    fixture
+        .send_reference(Reference {
             kind: "ClusterTrustBundle".into(),
             name: "shop.example:internal:v1".into(),
             revision: 1,
@@ -303,95 +307,95 @@ async fn a_pod_waits_for_the_certificates_that_it_shows() {
             ..Reference::default()
         })
         .await;
-    stage.until("p", "it runs", Observed::any_running).await;
-    assert!(stage.node.layout.pod("p").join("volumes/v/ca.pem").exists());
-    stage.close().await;
+    fixture.until("p", "it runs", Observed::any_running).await;
+    assert!(fixture.node.layout.pod("p").join("volumes/v/ca.pem").exists());
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn containers_hear_of_services_though_masters_come_late() {
+async fn containers_get_service_variables_even_if_services_sync_late() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    stage.network.set_ready(false);
-    stage.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
-    stage.until("p", "it is prepared", |observed| observed.sandbox == Preparation::Ready).await;
-    stage.network.set_ready(true);
-    stage.until("p", "it runs", Observed::any_running).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    fixture.network.set_ready(false);
+    fixture.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox"})))).await;
+    fixture.until("p", "it is prepared", |observed| observed.sandbox == Preparation::Ready).await;
+    fixture.network.set_ready(true);
+    fixture.until("p", "it runs", Observed::any_running).await;
     assert_eq!(runtime.env(&owner("p", 0))["WEB_SERVICE_HOST"], "10.43.0.9");
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_does_not_wait_for_masters_that_give_no_tokens() {
+async fn stalled_token_requests_block_neither_restarts_nor_deletion() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let masters = Arc::new(FallsSilent::after(1));
-    let mut stage = Stage::open_with(directory.path(), "xebec-fake", runtime.clone(), masters.clone()).await;
-    let mut wanted = spec(json!({"name": "a", "image": "busybox"}));
-    wanted["volumes"] = json!([{"name": "v", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}}]);
-    let served = pod("served", &wanted);
-    stage.assign(&served).await;
-    let first = stage.until("served", "it runs", Observed::any_running).await;
-    masters.until_asked(2).await;
+    let masters = Arc::new(StallingTokenIssuer::after(1));
+    let mut fixture = NodeFixture::open_with(directory.path(), "xebec-fake", runtime.clone(), masters.clone()).await;
+    let mut pod_spec = spec(json!({"name": "a", "image": "busybox"}));
+    pod_spec["volumes"] = json!([{"name": "v", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}}]);
+    let with_token = pod("served", &pod_spec);
+    fixture.assign(&with_token).await;
+    let first = fixture.until("served", "it runs", Observed::any_running).await;
+    masters.wait_for_requests(2).await;
     runtime.exit(pid(&first), 3);
-    stage.until("served", "it is restarted", |observed| observed.container("a").restart_count() == 1).await;
-    let unserved = pod("unserved", &wanted);
-    stage.assign(&unserved).await;
-    masters.until_asked(3).await;
-    for pod in [&served, &unserved] {
-        stage.assign(&deleted(pod, 30)).await;
+    fixture.until("served", "it is restarted", |observed| observed.container("a").restart_count() == 1).await;
+    let without_token = pod("unserved", &pod_spec);
+    fixture.assign(&without_token).await;
+    masters.wait_for_requests(3).await;
+    for pod in [&with_token, &without_token] {
+        fixture.assign(&deleted(pod, 30)).await;
         let uid = pod.metadata.uid.as_deref().unwrap();
-        stage.until(uid, "it has stopped", |observed| observed.reported_terminated).await;
+        fixture.until(uid, "it has stopped", |observed| observed.reported_terminated).await;
     }
-    assert_eq!(runtime.log().iter().filter(|done| done.starts_with("create")).count(), 2);
-    stage.close().await;
+    assert_eq!(runtime.log().iter().filter(|line| line.starts_with("create")).count(), 2);
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_pod_that_shrinks_makes_room_for_one_that_waits() {
+async fn shrinking_a_pod_unblocks_a_deferred_resize() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    let allocatable = crate::facts::allocatable(&stage.node.config, stage.node.size).cpu_milli;
-    let of = |uid: &str, milli: i64| {
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    let allocatable = crate::node_info::allocatable(&fixture.node.config, fixture.node.size).cpu_milli;
+    let pod_with_cpu = |uid: &str, milli: i64| {
         pod(
             uid,
             &spec(json!({"name": "a", "image": "busybox", "resources": {"requests": {"cpu": format!("{milli}m")}}})),
         )
     };
     for uid in ["p", "q"] {
-        stage.assign(&of(uid, allocatable / 2)).await;
-        stage.until(uid, "it runs", Observed::any_running).await;
+        fixture.assign(&pod_with_cpu(uid, allocatable / 2)).await;
+        fixture.until(uid, "it runs", Observed::any_running).await;
     }
-    stage.assign(&of("p", allocatable - 1)).await;
-    stage.until("p", "it waits", |observed| observed.allocation.refusal().is_some()).await;
-    let pending = |stage: &Stage| {
-        let conditions = stage.status("p").conditions.unwrap();
+    fixture.assign(&pod_with_cpu("p", allocatable - 1)).await;
+    fixture.until("p", "its resize is deferred", |observed| observed.allocation.rejection().is_some()).await;
+    let pending = |fixture: &NodeFixture| {
+        let conditions = fixture.status("p").conditions.unwrap();
         conditions.into_iter().find(|condition| condition.type_ == "PodResizePending").and_then(|found| found.reason)
     };
-    assert_eq!(pending(&stage).as_deref(), Some("Deferred"));
-    stage.assign(&of("q", 1)).await;
-    stage.until("p", "it is resized", |observed| observed.allocation.refusal().is_none()).await;
+    assert_eq!(pending(&fixture).as_deref(), Some("Deferred"));
+    fixture.assign(&pod_with_cpu("q", 1)).await;
+    fixture.until("p", "it is resized", |observed| observed.allocation.rejection().is_none()).await;
     assert!(wait::becomes_true_async(Duration::from_secs(20), || runtime.log().len() >= 4).await, "both are resized");
     let log = runtime.log();
-    assert!(log[2..].iter().all(|line| line.starts_with("update a to ")), "nothing is started again: {log:?}");
+    assert!(log[2..].iter().all(|line| line.starts_with("update a to ")), "no container is restarted: {log:?}");
     assert!(log.contains(&"update a to 2 shares".to_owned()), "{log:?}");
-    assert_eq!(pending(&stage), None);
-    stage.close().await;
+    assert_eq!(pending(&fixture), None);
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn an_older_state_of_a_pod_is_refused() {
+async fn older_pod_revision_is_ignored() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let pod = pod("p", &spec(json!({"name": "a", "image": "busybox"})));
-    stage.assign_at(9, &deleted(&pod, 0)).await;
-    stage.assign_at(8, &pod).await;
-    stage.until("p", "it is gone", |observed| observed.reported_terminated).await;
+    fixture.assign_at(9, &deleted(&pod, 0)).await;
+    fixture.assign_at(8, &pod).await;
+    fixture.until("p", "it is reported as terminated", |observed| observed.reported_terminated).await;
     assert!(runtime.log().is_empty(), "it was never started");
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
@@ -399,64 +403,66 @@ async fn failing_probes_keep_a_pod_from_being_ready() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
     runtime.set_exec_code(1);
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let probe = json!({"exec": {"command": ["check"]}, "periodSeconds": 1, "failureThreshold": 1});
-    stage.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox", "readinessProbe": probe})))).await;
-    let ready = |stage: &Stage| stage.status("p").container_statuses.unwrap()[0].ready;
-    stage
+    fixture.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox", "readinessProbe": probe})))).await;
+    let ready = |fixture: &NodeFixture| fixture.status("p").container_statuses.unwrap()[0].ready;
+    fixture
         .until("p", "it was probed", |observed| observed.container("a").probes.values().any(|run| run.streak.1 > 0))
         .await;
-    assert!(!ready(&stage));
+    assert!(!ready(&fixture));
     runtime.set_exec_code(0);
-    stage.until("p", "it is healthy", |observed| observed.container("a").probes.values().any(|run| run.streak.0)).await;
-    assert!(ready(&stage));
-    let counted = stage.pods.view("p").unwrap().probes.told();
+    fixture
+        .until("p", "it is healthy", |observed| observed.container("a").probes.values().any(|run| run.streak.0))
+        .await;
+    assert!(ready(&fixture));
+    let counted = fixture.pods.view("p").unwrap().probes.report();
     assert!(counted.len() == 1 && counted[0].kind() == ProbeKind::Readiness, "{counted:?}");
     assert!(counted[0].container == "a" && counted[0].failed > 0 && counted[0].successful > 0, "{counted:?}");
-    stage.close().await;
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn a_runtime_that_is_away_fails_no_probe() {
+async fn runtime_outage_does_not_fail_probes() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
+    let mut fixture = fixture(directory.path(), &runtime).await;
     let probe = json!({"exec": {"command": ["check"]}, "periodSeconds": 1, "failureThreshold": 1});
-    stage.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox", "readinessProbe": probe})))).await;
+    fixture.assign(&pod("p", &spec(json!({"name": "a", "image": "busybox", "readinessProbe": probe})))).await;
     let healthy = |observed: &Observed| observed.container("a").probes.values().any(|run| run.streak.0);
-    let before = stage.until("p", "it is healthy", healthy).await;
+    let before = fixture.until("p", "it is healthy", healthy).await;
     let last = before.container("a").probes.values().next().unwrap().last;
-    runtime.set_away(true);
+    runtime.set_unavailable(true);
     let tried =
         |observed: &Observed| observed.container("a").probes.values().any(|run| run.last > last && !run.in_flight);
-    stage.until("p", "it was probed meanwhile", tried).await;
-    assert!(stage.status("p").container_statuses.unwrap()[0].ready);
-    runtime.set_away(false);
-    stage.close().await;
+    fixture.until("p", "it was probed during the outage", tried).await;
+    assert!(fixture.status("p").container_statuses.unwrap()[0].ready);
+    runtime.set_unavailable(false);
+    fixture.close().await;
 }
 
 #[tokio::test]
-async fn what_a_pod_refers_to_may_appear_at_any_moment_of_its_start() {
+async fn config_map_created_at_any_point_of_pod_startup_reaches_the_volume() {
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
-    let mut stage = stage(directory.path(), &runtime).await;
-    for moment in 0..20 {
-        let uid = format!("p{moment}");
+    let mut fixture = fixture(directory.path(), &runtime).await;
+    for step in 0..20 {
+        let uid = format!("p{step}");
         let mut spec = spec(json!({"name": "a", "image": "busybox"}));
         spec["volumes"] = json!([{"name": "v", "configMap": {"name": "m", "optional": true}}]);
-        stage.assign(&pod(&uid, &spec)).await;
-        for _ in 0..moment {
+        fixture.assign(&pod(&uid, &spec)).await;
+        for _ in 0..step {
             tokio::task::yield_now().await;
         }
-        stage.refer(config_map(&uid)).await;
-        let file = stage.node.layout.pod(&uid).join("volumes/v/colour");
-        let is_shown = wait::becomes_true_async(Duration::from_secs(5), || holds(&file, &uid)).await;
-        assert!(is_shown, "the volume shows what came {moment} steps after the pod");
+        fixture.send_reference(config_map(&uid)).await;
+        let file = fixture.node.layout.pod(&uid).join("volumes/v/colour");
+        let is_updated = wait::becomes_true_async(Duration::from_secs(5), || file_contains(&file, &uid)).await;
+        assert!(is_updated, "the volume contains the ConfigMap that arrived {step} steps after the pod");
     }
-    stage.close().await;
+    fixture.close().await;
 }
 
-fn holds(file: &std::path::Path, text: &str) -> bool {
+fn file_contains(file: &std::path::Path, text: &str) -> bool {
     std::fs::read_to_string(file).is_ok_and(|content| content == text)
 }
 

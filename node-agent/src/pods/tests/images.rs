@@ -1,4 +1,4 @@
-//! An image archive made of the machine's own static busybox.
+//! Builds test image archives from the machine's own static busybox.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,12 +13,12 @@ pub(super) fn write_busybox(path: &Path, name: &str) {
     write_image(path, name, &json!({"Cmd": ["sh"], "Env": env, "Entrypoint": null, "Volumes": {"/data": {}}}));
 }
 
-/// The same of an image that says otherwise how it is run.
+/// Writes a busybox archive with a custom image configuration.
 pub(super) fn write_image(path: &Path, name: &str, config: &Value) {
     write_images(path, &[layer()], &BTreeMap::from([(name.to_owned(), (config.clone(), 1))]));
 }
 
-/// Writes an archive of images by their names, each with its configuration and the number of `layers` that it has.
+/// Writes an archive of images by name, each with its configuration and the number of `layers` that it uses.
 pub(super) fn write_images(path: &Path, layers: &[Vec<u8>], images: &BTreeMap<String, (Value, usize)>) {
     let mut tar = tar::Builder::new(Vec::new());
     let files: Vec<String> = (0..layers.len()).map(|number| format!("{number}/layer.tar")).collect();
@@ -36,7 +36,7 @@ pub(super) fn write_images(path: &Path, layers: &[Vec<u8>], images: &BTreeMap<St
     std::fs::write(path, tar.into_inner().unwrap()).unwrap();
 }
 
-/// A layer in which /etc/passwd and /etc/group are links, as in images built by Nix.
+/// Returns a layer in which /etc/passwd and /etc/group are symlinks, as in images built by Nix.
 pub(super) fn linked_users() -> Vec<u8> {
     let mut tar = tar::Builder::new(Vec::new());
     append(&mut tar, "store/passwd", b"root:x:0:0::/:/bin/sh\napp:x:1234:4321::/:/bin/sh\n", 0o644);
@@ -54,21 +54,20 @@ fn link(tar: &mut tar::Builder<Vec<u8>>, path: &str, target: &str) {
     tar.append_link(&mut header, path, target).unwrap();
 }
 
-/// A layer of one file.
+/// Returns a layer with one file.
 pub(super) fn file(path: &str, bytes: &[u8]) -> Vec<u8> {
     let mut tar = tar::Builder::new(Vec::new());
     append(&mut tar, path, bytes, 0o644);
     tar.into_inner().unwrap()
 }
 
-/// Gzipped.
 pub(super) fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::Write::write_all(&mut encoder, bytes).unwrap();
     encoder.finish().unwrap()
 }
 
-/// In the form of Zstandard, which may also hold bytes as they are: blocks of at most 128 KiB.
+/// Wraps bytes in a Zstandard frame of raw, uncompressed blocks of at most 128 KiB.
 pub(super) fn zstd(bytes: &[u8]) -> Vec<u8> {
     let size = u32::try_from(bytes.len()).unwrap();
     let mut frame = vec![0x28, 0xb5, 0x2f, 0xfd, 0b1010_0000];
@@ -83,7 +82,7 @@ pub(super) fn zstd(bytes: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// Busybox and what it needs.
+/// Returns a layer with busybox and its supporting files.
 pub(super) fn layer() -> Vec<u8> {
     let busybox = std::fs::read("/bin/busybox").or_else(|_| std::fs::read("/usr/bin/busybox")).unwrap();
     let mut tar = tar::Builder::new(Vec::new());

@@ -1,17 +1,17 @@
-//! Node scenarios: whole pods on the fake runtime, and on a real containerd where one may be used.
+//! Node scenarios: whole pods on the fake runtime, and on a real containerd where one is available.
 
 mod certificates;
+mod csi_volumes;
 mod device_claims;
 mod devices;
-mod double;
-mod drivers;
 mod eviction;
 mod fake_node;
+mod fakes;
+mod fixture;
 mod images;
 mod pulls;
 mod real_node;
 mod runtimes;
 mod shutdown;
-mod stage;
 mod static_pods;
-mod unknown;
+mod unsynced_state;

@@ -1,99 +1,104 @@
-//! What a worker does of what was planned.
+//! Executes the planned actions of a pod's worker.
 
 use std::sync::Arc;
 
-use xebec_node_plan::device_claims;
-use xebec_node_plan::pod::action::{Action, Desired, Signal, StopCause};
-use xebec_node_plan::pod::event::{ContainerEvent, Event, container_of};
-use xebec_node_plan::pod::processes::{self, INIT};
-use xebec_node_plan::probe::ProbeKind;
-use xebec_node_plan::restart::retry_delay;
+use xebec_node_host::clock::now;
+use xebec_node_plan::container::probe::ProbeKind;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::pod::action::{PodAction, Signal, StopCause};
+use xebec_node_plan::pod::event::{ContainerEvent, PodEvent};
+use xebec_node_plan::pod::pid_namespace;
+use xebec_node_plan::pod_spec::lookup::INIT;
+use xebec_node_plan::pod_spec::lookup::container_of;
+use xebec_node_plan::pod_spec::restart::retry_delay;
+use xebec_node_plan::resources::device_claims;
 use xebec_proto::causes::chain;
 
-use super::{Next, Worker};
-use crate::node::now;
-use crate::pods::repair::{PodMounts, Round};
+use super::{Next, PodWorker};
+use crate::pods::repair::{PodMounts, RepairRound};
 use crate::steps::start::InstanceContext;
 use crate::steps::{self, PodContext};
 
-impl Worker {
-    pub(super) async fn act_all(&mut self, desired: &Arc<Desired>, actions: Vec<Action>) -> Next {
+impl PodWorker {
+    pub(super) async fn run_actions(&mut self, desired: &Arc<Desired>, actions: Vec<PodAction>) -> Next {
         for action in actions {
-            if let Next::End = self.act(desired, action).await {
-                return Next::End;
+            if let Next::Stop = self.act(desired, action).await {
+                return Next::Stop;
             }
         }
-        Next::GoOn
+        Next::Continue
     }
 
-    async fn act(&mut self, desired: &Arc<Desired>, action: Action) -> Next {
+    async fn act(&mut self, desired: &Arc<Desired>, action: PodAction) -> Next {
         let pod = self.context(desired);
         match action {
             // After the agent's start, claims, ConfigMaps and Secrets are unknown until a master sends the pod.
-            Action::PrepareVolumes if desired.references.are_awaited(&desired.pod) => self.paused = true,
-            // Tried again as soon as there are answers.
-            Action::PrepareVolumes if self.ask_for_tokens(&pod) && self.tokens.lacks(desired.spec(), now()) => {
+            PodAction::PrepareVolumes if desired.references.are_awaited(&desired.pod) => self.paused = true,
+            // Retried as soon as the tokens arrive.
+            PodAction::PrepareVolumes
+                if self.request_tokens(&pod) && self.tokens.is_missing_any(desired.spec(), now()) =>
+            {
                 self.paused = true;
             }
-            Action::PrepareVolumes if self.expects_certificates(&pod) => self.paused = true,
-            // The same: tried again as soon as storage drivers are done.
-            Action::PrepareVolumes if !self.are_mounted(&pod) => self.paused = true,
-            Action::PrepareVolumes => {
+            PodAction::PrepareVolumes if self.expects_certificates(&pod) => self.paused = true,
+            // Retried as soon as the CSI drivers are done.
+            PodAction::PrepareVolumes if !self.are_mounted(&pod) => self.paused = true,
+            PodAction::PrepareVolumes => {
                 self.mounting.reset();
                 self.rendered = desired.clone();
                 let event = steps::volumes::prepare(&pod, &self.tokens).await;
                 self.record(desired, event);
             }
-            Action::CreateSandbox => self.create_sandbox(&pod).await,
-            Action::Start { container, attempt } => self.start(&pod, container, attempt).await,
-            Action::HoldImage { container } => self.hold_image(&pod, container),
-            Action::Resize { container } => self.resize(&pod, container).await,
-            Action::PostStart { container } => self.post_start(pod, container),
-            Action::Probe { container, kind } => self.probe(pod, container, kind),
-            Action::PreStop { container, cause, deadline } => {
-                let begun = ContainerEvent::PreStopBegun(cause, deadline);
+            PodAction::CreateSandbox => self.create_sandbox(&pod).await,
+            PodAction::Start { container, attempt } => self.start(&pod, container, attempt).await,
+            PodAction::HoldImage { container } => self.hold_image(&pod, container),
+            PodAction::Resize { container } => self.resize(&pod, container).await,
+            PodAction::PostStart { container } => self.post_start(pod, container),
+            PodAction::Probe { container, kind } => self.probe(pod, container, kind),
+            PodAction::PreStop { container, cause, deadline } => {
+                let started = ContainerEvent::PreStopBegun(cause, deadline);
                 if let Some(id) = self.running_id(&container) {
-                    self.under_way.spawn(steps::probe::pre_stop(pod, container.clone(), id, deadline));
+                    self.tasks.spawn(steps::probe::pre_stop(pod, container.clone(), id, deadline));
                 }
-                self.record(desired, Event::Container(container, begun));
+                self.record(desired, PodEvent::Container(container, started));
             }
-            Action::Signal { container, cause, signal, deadline } => {
+            PodAction::Signal { container, cause, signal, deadline } => {
                 if self.signal(&pod, &container, signal, &cause).await {
                     let sent = ContainerEvent::Signalled(cause, signal, deadline);
-                    self.record(desired, Event::Container(container, sent));
+                    self.record(desired, PodEvent::Container(container, sent));
                 }
             }
-            Action::Release if now() < self.release.1 => self.paused = true,
-            Action::Release => self.release(&pod).await,
-            Action::ReportTerminated => {
+            PodAction::Release if now() < self.release.1 => self.paused = true,
+            PodAction::Release => self.release(&pod).await,
+            PodAction::ReportTerminated => {
                 self.node.uplink.pod_terminated(pod.namespace(), pod.name(), pod.uid());
-                self.record(desired, Event::ReportedTerminated);
+                self.record(desired, PodEvent::ReportedTerminated);
             }
-            Action::Forget => return self.forget(&pod).await,
+            PodAction::Forget => return self.forget(&pod).await,
         }
-        Next::GoOn
+        Next::Continue
     }
 
-    /// First the devices that the pod claims are made ready. Their drivers may be long in answering: neither the pod's end nor the agent's
-    /// waits for that.
+    /// Prepares the pod's claimed devices, then creates the sandbox. DRA drivers can be slow to respond, so the wait is
+    /// abandoned if the pod terminates or the agent stops.
     async fn create_sandbox(&mut self, pod: &PodContext) {
         self.mounts = PodMounts::default();
         if device_claims::claims_any(&pod.desired.pod) {
-            self.record(&pod.desired, Event::MountBegun);
+            self.record(&pod.desired, PodEvent::MountBegun);
         }
-        let mut wanted = self.inputs.desired.clone();
-        let is_leaving = async { drop(wanted.wait_for(|desired| desired.is_leaving()).await) };
+        let mut updates = self.inputs.desired.clone();
+        let is_leaving = async { drop(updates.wait_for(|desired| desired.is_terminating()).await) };
         let events = tokio::select! {
             prepared = steps::device_claims::prepare(pod) => match prepared {
                 Ok(()) => steps::sandbox::create(pod, self.observed.runtime.clone()).await,
-                Err(problem) => vec![Event::SandboxFailed(problem)],
+                Err(problem) => vec![PodEvent::SandboxFailed(problem)],
             },
             () = is_leaving => Vec::new(),
             () = self.inputs.stop.cancelled() => Vec::new(),
         };
         self.paused |= events.is_empty();
         events.into_iter().for_each(|event| self.record(&pod.desired, event));
-        self.hold_mounts(pod);
+        self.clone_mounts(pod);
     }
 
     fn running_id(&self, container: &str) -> Option<String> {
@@ -101,75 +106,71 @@ impl Worker {
     }
 
     async fn start(&mut self, pod: &PodContext, container: String, attempt: u32) {
-        let is_awaited =
-            container_of(pod.desired.spec(), &container).is_some_and(|one| pod.desired.references.are_awaited_by(&one));
-        if is_awaited || !self.restore_mounts(pod, &Round::default()).await {
+        let is_awaited = container_of(pod.desired.spec(), &container)
+            .is_some_and(|spec| pod.desired.references.are_awaited_by(&spec));
+        if is_awaited || !self.restore_mounts(pod, &RepairRound::default()).await {
             self.paused = true;
             return;
         }
-        let runner = processes::runner(&self.observed, &container);
+        let runner = pid_namespace::runner(&self.observed, &container);
         let outcome = if container == INIT {
             steps::init::start(pod, attempt, runner).await
         } else {
-            // The plan starts nothing whose processes are not there yet.
-            let seen = processes::namespace(pod.desired.spec(), &self.observed, &container);
-            let Some(context) = seen.map(|processes| InstanceContext { runner, processes }) else { return };
+            // The plan starts no container whose PID namespace does not exist yet.
+            let pid_namespace = pid_namespace::namespace(pod.desired.spec(), &self.observed, &container);
+            let Some(context) = pid_namespace.map(|processes| InstanceContext { runner, processes }) else { return };
             steps::start::start(pod, &container, attempt, context, self.observed.container(&container)).await
         };
-        self.hold_mounts(pod);
+        self.clone_mounts(pod);
         if let ContainerEvent::FetchBegun(image) = &outcome.event {
-            self.under_way.spawn(steps::image::fetch(pod.clone(), container.clone(), image.clone()));
+            self.tasks.spawn(steps::image::fetch(pod.clone(), container.clone(), image.clone()));
         }
-        self.record(&pod.desired, Event::Container(container.clone(), outcome.event));
+        self.record(&pod.desired, PodEvent::Container(container.clone(), outcome.event));
         let running = self.observed.container(&container).running().cloned();
         if let Some(running) = running {
             let watch = steps::exit::watch(pod.clone(), container, attempt, running, outcome.pump);
-            self.under_way.spawn(watch);
+            self.tasks.spawn(watch);
         }
     }
 
     fn hold_image(&mut self, pod: &PodContext, name: String) {
         if let Some(container) = container_of(pod.desired.spec(), &name) {
-            steps::image::hold(pod, self.observed.container(&name).missing_image(&container));
+            steps::image::report_back_off(pod, self.observed.container(&name).missing_image(&container));
         }
-        self.record(&pod.desired, Event::Container(name, ContainerEvent::ImageHeld));
+        self.record(&pod.desired, PodEvent::Container(name, ContainerEvent::ImageHeld));
     }
 
     async fn resize(&mut self, pod: &PodContext, name: String) {
         let running = self.running_id(&name).zip(container_of(pod.desired.spec(), &name));
         let Some((id, container)) = running else { return };
-        let in_sandbox = self.observed.has_runtime_sandbox();
-        let outcome = steps::resize::resize(pod, &container, &id, in_sandbox).await;
-        self.record(&pod.desired, Event::Resized(name, outcome));
+        let has_sandboxed_runtime = self.observed.has_runtime_sandbox();
+        let outcome = steps::resize::resize(pod, &container, &id, has_sandboxed_runtime).await;
+        self.record(&pod.desired, PodEvent::Resized(name, outcome));
     }
 
     fn post_start(&mut self, pod: PodContext, container: String) {
         let desired = pod.desired.clone();
         if let Some(id) = self.running_id(&container) {
-            self.under_way.spawn(steps::probe::post_start(pod, container.clone(), id));
+            self.tasks.spawn(steps::probe::post_start(pod, container.clone(), id));
         }
-        self.record(&desired, Event::Container(container, ContainerEvent::PostStartBegun));
+        self.record(&desired, PodEvent::Container(container, ContainerEvent::PostStartBegun));
     }
 
     fn probe(&mut self, pod: PodContext, container: String, kind: ProbeKind) {
         let desired = pod.desired.clone();
         if let Some(id) = self.running_id(&container) {
-            self.under_way.spawn(steps::probe::probe(pod, container.clone(), id, kind));
+            self.tasks.spawn(steps::probe::probe(pod, container.clone(), id, kind));
         }
-        self.record(&desired, Event::Container(container, ContainerEvent::ProbeBegun(kind)));
+        self.record(&desired, PodEvent::Container(container, ContainerEvent::ProbeBegun(kind)));
     }
 
     async fn signal(&mut self, pod: &PodContext, container: &str, signal: Signal, cause: &StopCause) -> bool {
-        let wanted = self.running_id(container).zip(container_of(pod.desired.spec(), container));
-        let Some((id, container)) = wanted else { return false };
+        let target = self.running_id(container).zip(container_of(pod.desired.spec(), container));
+        let Some((id, container)) = target else { return false };
         match steps::stop::signal(pod, &container, &id, signal, cause).await {
             Ok(()) => true,
             Err(error) => {
-                tracing::warn!(
-                    pod = pod.name(),
-                    error = chain(&error),
-                    "a container could not be signalled; trying again"
-                );
+                tracing::warn!(pod = pod.name(), error = chain(&error), "failed to signal container; retrying");
                 self.paused = true;
                 false
             }
@@ -178,18 +179,18 @@ impl Worker {
 
     async fn release(&mut self, pod: &PodContext) {
         self.mounting.stop().await;
-        // Nothing is restored from here on, even if taking the pod down fails halfway.
+        // Nothing is restored from here on, even if the teardown fails halfway.
         (self.mounts, self.is_releasing) = (PodMounts::default(), true);
         let released = steps::release::release(pod, &self.observed);
-        // A storage driver may be long in answering. The next agent goes on.
+        // A CSI driver can be slow to respond. If the agent stops, the next one continues the teardown.
         match self.inputs.stop.run_until_cancelled(released).await {
             None => self.paused = true,
             Some(Ok(())) => {
                 self.is_releasing = false;
-                self.record(&pod.desired, Event::Released);
+                self.record(&pod.desired, PodEvent::Released);
             }
             Some(Err(error)) => {
-                tracing::warn!(pod = pod.name(), error = chain(&error), "a pod could not be taken down; trying again");
+                tracing::warn!(pod = pod.name(), error = chain(&error), "failed to tear down pod; retrying");
                 let failures = self.release.0 + 1;
                 self.release = (failures, now().after(retry_delay(failures)));
                 self.paused = true;
@@ -199,17 +200,13 @@ impl Worker {
 
     async fn forget(&mut self, pod: &PodContext) -> Next {
         let context = pod.clone();
-        let forgotten = tokio::task::spawn_blocking(move || steps::release::forget(&context)).await;
-        match forgotten.expect("removing files does not panic, and is not cancelled") {
-            Ok(()) => Next::End,
+        let removed = tokio::task::spawn_blocking(move || steps::release::remove_files(&context)).await;
+        match removed.expect("the removal task neither panics nor is cancelled") {
+            Ok(()) => Next::Stop,
             Err(error) => {
-                tracing::warn!(
-                    pod = pod.name(),
-                    error = chain(&error),
-                    "a pod's files could not be removed; trying again"
-                );
+                tracing::warn!(pod = pod.name(), error = chain(&error), "failed to remove pod files; retrying");
                 self.paused = true;
-                Next::GoOn
+                Next::Continue
             }
         }
     }

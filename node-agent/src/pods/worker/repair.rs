@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use xebec_node_plan::pod::action::Desired;
-use xebec_node_plan::pod::event::Event;
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::observed::Preparation;
 
-use super::Worker;
-use crate::drift::Drift;
-use crate::pods::repair::{Round, restore_cgroups};
+use super::PodWorker;
+use crate::linux::drift::Drift;
+use crate::pods::repair::{RepairRound, restore_cgroups};
 use crate::steps::volumes::with_tokens;
 use crate::steps::{PodContext, sandbox};
 
-impl Worker {
-    /// One round's check.
+impl PodWorker {
+    /// Runs one round's check.
     pub(super) async fn repair(&mut self, desired: &Arc<Desired>) {
         if !self.is_set_up() {
             return;
@@ -21,14 +21,14 @@ impl Worker {
         let (pod, round) = (self.context(desired), self.inputs.rounds.borrow().clone());
         self.restore_mounts(&pod, &round).await;
         for (reason, message) in self.cgroup_report.events(restore_cgroups(&pod, &self.observed)) {
-            self.node.warning(&desired.pod, reason, &message);
+            self.node.warning_event(&desired.pod, reason, &message);
         }
     }
 
-    /// Takes clones of mounts that were just made, or that an earlier agent made.
-    pub(super) fn hold_mounts(&mut self, pod: &PodContext) {
+    /// Clones the mounts that were just created, or that an earlier agent created.
+    pub(super) fn clone_mounts(&mut self, pod: &PodContext) {
         if self.is_set_up() {
-            self.mounts.hold(pod);
+            self.mounts.clone_mounts(pod);
         }
     }
 
@@ -37,8 +37,9 @@ impl Worker {
         is_ready && !self.is_releasing
     }
 
-    /// Whether a container can start now. Without its volume it would write to the node's disk, and lose that data.
-    pub(super) async fn restore_mounts(&mut self, pod: &PodContext, round: &Round) -> bool {
+    /// Restores missing mounts, and returns whether a container can start now. Without its volume it would write to the
+    /// node's disk, and lose that data.
+    pub(super) async fn restore_mounts(&mut self, pod: &PodContext, round: &RepairRound) -> bool {
         let mut drifts = Vec::new();
         if !self.mounts.is_intact(pod, round) {
             let (mut mounts, observed) = (std::mem::take(&mut self.mounts), self.observed.clone());
@@ -53,25 +54,25 @@ impl Worker {
             self.refresh_volumes(&desired).await;
         }
         for (reason, message) in self.mount_report.events(drifts) {
-            self.node.warning(&pod.desired.pod, reason, &message);
+            self.node.warning_event(&pod.desired.pod, reason, &message);
         }
-        // The round's table may be older than the mount.
-        let lacks_volume = round.lacks_remote_volume(pod) && Round::default().lacks_remote_volume(pod);
+        // The round's mount table may predate the mount.
+        let lacks_volume = round.lacks_remote_volume(pod) && RepairRound::default().lacks_remote_volume(pod);
         if lacks_volume && !pod.desired.references.are_awaited(&pod.desired.pod) {
             self.mounting.restore(pod, &self.tokens);
         }
         !lacks_volume && self.is_set_up()
     }
 
-    /// Namespaces end with their last pin and their last process.
+    /// Detects a lost sandbox. A namespace is destroyed with its last pin and its last process.
     fn check_sandbox(&mut self, pod: &PodContext) -> Option<Drift> {
-        if sandbox::own(pod).are_pinned(&pod.namespaces()) {
+        if sandbox::pod_namespaces(pod).are_pinned(&pod.namespaces()) {
             return None;
         }
         if !self.observed.any_running() {
-            self.record(&pod.desired, Event::SandboxLost);
+            self.record(&pod.desired, PodEvent::SandboxLost);
         }
-        let why = "the sandbox is created again when no container runs";
-        Some(Drift::new("the pod's namespaces were unmounted".to_owned(), Err(why)))
+        let reason = "the sandbox is created again when no container runs";
+        Some(Drift::new("the pod's namespaces were unmounted".to_owned(), Err(reason)))
     }
 }

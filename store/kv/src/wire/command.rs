@@ -1,11 +1,12 @@
-//! Commands as bytes. The leader's time stamp travels beside them, so that forwarding does not encode twice.
+//! The encoding of commands. The leader's timestamp is stored separately, so that a forwarded command is not encoded
+//! twice.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
 use super::{WireError, owned};
-use crate::compare::{Compare, Operand, Relation};
-use crate::keys::KeyRange;
+use crate::model::compare::{Compare, Operand, Relation};
+use crate::model::keys::KeyRange;
 use crate::model::{Body, Op, RangeRead, RequestId, Txn};
 
 #[derive(Clone, PartialEq, Message)]
@@ -89,12 +90,12 @@ enum WireOperand {
 
 #[derive(Clone, PartialEq, Message)]
 struct WireOp {
-    #[prost(oneof = "WireStep", tags = "1, 2, 4, 5, 6, 7")]
-    step: Option<WireStep>,
+    #[prost(oneof = "WireOpKind", tags = "1, 2, 4, 5, 6, 7")]
+    step: Option<WireOpKind>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
-enum WireStep {
+enum WireOpKind {
     #[prost(message, tag = "1")]
     Put(WirePut),
     #[prost(bytes = "bytes", tag = "2")]
@@ -137,7 +138,7 @@ struct WirePut {
     lease: u64,
 }
 
-/// Writes a command without its time stamp.
+/// Encodes a command without its timestamp.
 pub fn encode_body(request_id: &RequestId, body: Body) -> Bytes {
     let wire = WireCommand {
         session: request_id.session,
@@ -148,7 +149,7 @@ pub fn encode_body(request_id: &RequestId, body: Body) -> Bytes {
     wire.encode_to_vec().into()
 }
 
-/// Reads what [`encode_body`] wrote.
+/// Decodes the output of [`encode_body`].
 pub fn decode_body(bytes: &Bytes) -> Result<(RequestId, Body), WireError> {
     let wire = WireCommand::decode(bytes.clone())?;
     let WireCommand { session, sequence, settled_below, body } = wire;
@@ -231,29 +232,29 @@ fn into_compare(wire: &WireCompare) -> Result<Compare, WireError> {
 
 fn from_op(op: Op) -> WireOp {
     let step = match op {
-        Op::Put { key, value, lease } => WireStep::Put(WirePut { key, value, lease }),
-        Op::Delete { key } => WireStep::Delete(key),
-        Op::DeleteRange { range } => WireStep::DeleteRange(from_range(&range)),
-        Op::Get { key } => WireStep::Get(key),
+        Op::Put { key, value, lease } => WireOpKind::Put(WirePut { key, value, lease }),
+        Op::Delete { key } => WireOpKind::Delete(key),
+        Op::DeleteRange { range } => WireOpKind::DeleteRange(from_range(&range)),
+        Op::Get { key } => WireOpKind::Get(key),
         Op::Range(RangeRead { range, limit, revision }) => {
-            WireStep::Range(WireRangeRead { range: Some(from_range(&range)), limit, revision })
+            WireOpKind::Range(WireRangeRead { range: Some(from_range(&range)), limit, revision })
         }
-        Op::Txn(txn) => WireStep::Txn(from_txn(txn)),
+        Op::Txn(txn) => WireOpKind::Txn(from_txn(txn)),
     };
     WireOp { step: Some(step) }
 }
 
 fn into_op(wire: WireOp) -> Result<Op, WireError> {
     Ok(match wire.step.ok_or(WireError::Missing("operation"))? {
-        WireStep::Put(WirePut { key, value, lease }) => Op::Put { key: owned(&key), value: owned(&value), lease },
-        WireStep::Delete(key) => Op::Delete { key: owned(&key) },
-        WireStep::DeleteRange(range) => Op::DeleteRange { range: into_range(&range) },
-        WireStep::Get(key) => Op::Get { key: owned(&key) },
-        WireStep::Range(WireRangeRead { range, limit, revision }) => {
+        WireOpKind::Put(WirePut { key, value, lease }) => Op::Put { key: owned(&key), value: owned(&value), lease },
+        WireOpKind::Delete(key) => Op::Delete { key: owned(&key) },
+        WireOpKind::DeleteRange(range) => Op::DeleteRange { range: into_range(&range) },
+        WireOpKind::Get(key) => Op::Get { key: owned(&key) },
+        WireOpKind::Range(WireRangeRead { range, limit, revision }) => {
             let range = into_range(&range.ok_or(WireError::Missing("range"))?);
             Op::Range(RangeRead { range, limit, revision })
         }
-        WireStep::Txn(txn) => Op::Txn(into_txn(txn)?),
+        WireOpKind::Txn(txn) => Op::Txn(into_txn(txn)?),
     })
 }
 

@@ -1,12 +1,12 @@
-//! Outcomes as bytes: the answer that the leader gives to a forwarded proposal.
+//! The encoding of outcomes, which the leader returns for forwarded proposals.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
 use super::{WireError, owned};
+use crate::model::rejection::Rejection;
+use crate::model::revision_error::RevisionError;
 use crate::model::{HashMark, KeyValue, OpResponse, Outcome, TxnOutcome};
-use crate::past::PastError;
-use crate::rejection::Rejection;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WireOutcome {
@@ -50,12 +50,12 @@ struct WireTxnOutcome {
 
 #[derive(Clone, PartialEq, Message)]
 struct WireResponse {
-    #[prost(oneof = "WireAnswer", tags = "1, 2, 3, 4, 5")]
-    answer: Option<WireAnswer>,
+    #[prost(oneof = "WireResponseKind", tags = "1, 2, 3, 4, 5")]
+    answer: Option<WireResponseKind>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
-enum WireAnswer {
+enum WireResponseKind {
     #[prost(message, tag = "1")]
     Put(WirePutDone),
     #[prost(uint64, tag = "2")]
@@ -113,7 +113,7 @@ struct WireKeyValue {
 struct WireRejection {
     #[prost(enumeration = "WireReason", tag = "1")]
     reason: i32,
-    /// What the reason is about, in the order of its fields.
+    /// The fields of the rejection, in declaration order.
     #[prost(uint64, repeated, tag = "2")]
     numbers: Vec<u64>,
 }
@@ -125,22 +125,25 @@ enum WireReason {
     EmptyKey = 1,
     LeaseNotFound = 2,
     CompactOutOfRange = 3,
+    /// A delayed duplicate of a request that was already completed or abandoned.
     Settled = 4,
+    /// A duplicate of an applied request whose response was too large to cache.
     AnswerNotKept = 5,
     Compacted = 6,
+    /// The requested revision does not exist yet.
     Future = 7,
+    /// The response would exceed the size limit.
     AnswerTooLarge = 8,
     RangeTooLarge = 9,
     TooDeep = 10,
     LeaseFull = 11,
 }
 
-/// Writes an outcome.
 pub fn encode_outcome(outcome: &Outcome) -> Bytes {
     from_outcome(outcome).encode_to_vec().into()
 }
 
-/// Reads what [`encode_outcome`] wrote.
+/// Decodes the output of [`encode_outcome`].
 pub fn decode_outcome(bytes: &Bytes) -> Result<Outcome, WireError> {
     into_outcome(&WireOutcome::decode(bytes.clone())?)
 }
@@ -180,13 +183,15 @@ pub(super) fn into_outcome(wire: &WireOutcome) -> Result<Outcome, WireError> {
 
 fn from_response(response: &OpResponse) -> WireResponse {
     let answer = match response {
-        OpResponse::Put => WireAnswer::Put(WirePutDone {}),
-        OpResponse::Deleted { count } => WireAnswer::Deleted(*count),
-        OpResponse::Get { current } => WireAnswer::Get(WireFound { current: current.as_ref().map(from_key_value) }),
-        OpResponse::Range { items, more } => {
-            WireAnswer::Range(WirePage { items: items.iter().map(from_key_value).collect(), more: *more })
+        OpResponse::Put => WireResponseKind::Put(WirePutDone {}),
+        OpResponse::Deleted { count } => WireResponseKind::Deleted(*count),
+        OpResponse::Get { current } => {
+            WireResponseKind::Get(WireFound { current: current.as_ref().map(from_key_value) })
         }
-        OpResponse::Txn { succeeded, responses } => WireAnswer::Txn(WireNested {
+        OpResponse::Range { items, more } => {
+            WireResponseKind::Range(WirePage { items: items.iter().map(from_key_value).collect(), more: *more })
+        }
+        OpResponse::Txn { succeeded, responses } => WireResponseKind::Txn(WireNested {
             succeeded: *succeeded,
             responses: responses.iter().map(from_response).collect(),
         }),
@@ -196,13 +201,13 @@ fn from_response(response: &OpResponse) -> WireResponse {
 
 fn into_response(wire: &WireResponse) -> Result<OpResponse, WireError> {
     Ok(match wire.answer.as_ref().ok_or(WireError::Missing("answer"))? {
-        WireAnswer::Put(WirePutDone {}) => OpResponse::Put,
-        WireAnswer::Deleted(count) => OpResponse::Deleted { count: *count },
-        WireAnswer::Get(found) => OpResponse::Get { current: found.current.as_ref().map(into_key_value) },
-        WireAnswer::Range(page) => {
+        WireResponseKind::Put(WirePutDone {}) => OpResponse::Put,
+        WireResponseKind::Deleted(count) => OpResponse::Deleted { count: *count },
+        WireResponseKind::Get(found) => OpResponse::Get { current: found.current.as_ref().map(into_key_value) },
+        WireResponseKind::Range(page) => {
             OpResponse::Range { items: page.items.iter().map(into_key_value).collect(), more: page.more }
         }
-        WireAnswer::Txn(nested) => OpResponse::Txn {
+        WireResponseKind::Txn(nested) => OpResponse::Txn {
             succeeded: nested.succeeded,
             responses: nested.responses.iter().map(into_response).collect::<Result<_, _>>()?,
         },
@@ -241,8 +246,10 @@ fn from_rejection(rejection: &Rejection) -> WireRejection {
         }
         Rejection::Settled { session, sequence } => (WireReason::Settled, vec![session, sequence]),
         Rejection::AnswerNotKept { session, sequence } => (WireReason::AnswerNotKept, vec![session, sequence]),
-        Rejection::Past(PastError::Compacted { requested, oldest }) => (WireReason::Compacted, vec![requested, oldest]),
-        Rejection::Past(PastError::Future { requested, current }) => (WireReason::Future, vec![requested, current]),
+        Rejection::Past(RevisionError::Compacted { requested, oldest }) => {
+            (WireReason::Compacted, vec![requested, oldest])
+        }
+        Rejection::Past(RevisionError::Future { requested, current }) => (WireReason::Future, vec![requested, current]),
         Rejection::AnswerTooLarge { size, limit } => (WireReason::AnswerTooLarge, vec![size, limit]),
         Rejection::RangeTooLarge { limit } => (WireReason::RangeTooLarge, vec![limit]),
         Rejection::TooDeep { depth, limit } => (WireReason::TooDeep, vec![depth, limit]),
@@ -263,8 +270,8 @@ fn into_rejection(wire: &WireRejection) -> Rejection {
         }
         WireReason::Settled => Rejection::Settled { session: first, sequence: second },
         WireReason::AnswerNotKept => Rejection::AnswerNotKept { session: first, sequence: second },
-        WireReason::Compacted => PastError::Compacted { requested: first, oldest: second }.into(),
-        WireReason::Future => PastError::Future { requested: first, current: second }.into(),
+        WireReason::Compacted => RevisionError::Compacted { requested: first, oldest: second }.into(),
+        WireReason::Future => RevisionError::Future { requested: first, current: second }.into(),
         WireReason::AnswerTooLarge => Rejection::AnswerTooLarge { size: first, limit: second },
         WireReason::RangeTooLarge => Rejection::RangeTooLarge { limit: first },
         WireReason::TooDeep => Rejection::TooDeep { depth: first, limit: second },

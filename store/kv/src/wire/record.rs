@@ -1,4 +1,4 @@
-//! States as bytes: a header and one record for each version.
+//! The encoding of states: a header and one record per version.
 
 use bytes::Bytes;
 use prost::Message;
@@ -6,7 +6,7 @@ use prost::Message;
 use super::outcome::{WireOutcome, from_outcome, into_outcome};
 use super::{WireError, owned};
 use crate::model::Outcome;
-use crate::restore::{Header, LeaseRecord, SessionRecord, VersionRecord};
+use crate::record::{Header, LeaseRecord, SessionRecord, VersionRecord};
 
 #[derive(Clone, PartialEq, Message)]
 struct WireHeader {
@@ -74,7 +74,6 @@ struct WireVersion {
     lease: u64,
 }
 
-/// Writes a header.
 pub fn encode_header(header: &Header) -> Bytes {
     let lease = |lease: &LeaseRecord| WireLease { id: lease.id, ttl_ms: lease.ttl_ms, expires_ms: lease.expires_ms };
     let wire = WireHeader {
@@ -90,7 +89,7 @@ pub fn encode_header(header: &Header) -> Bytes {
     wire.encode_to_vec().into()
 }
 
-/// Reads what [`encode_header`] wrote.
+/// Decodes the output of [`encode_header`].
 pub fn decode_header(bytes: &Bytes) -> Result<Header, WireError> {
     let wire = WireHeader::decode(bytes.clone())?;
     Ok(Header {
@@ -105,7 +104,6 @@ pub fn decode_header(bytes: &Bytes) -> Result<Header, WireError> {
     })
 }
 
-/// Writes a version.
 pub fn encode_record(record: &VersionRecord) -> Bytes {
     let wire = WireVersion {
         key: record.key.clone(),
@@ -118,7 +116,7 @@ pub fn encode_record(record: &VersionRecord) -> Bytes {
     wire.encode_to_vec().into()
 }
 
-/// Reads what [`encode_record`] wrote.
+/// Decodes the output of [`encode_record`].
 pub fn decode_record(bytes: &Bytes) -> Result<VersionRecord, WireError> {
     let wire = WireVersion::decode(bytes.clone())?;
     Ok(VersionRecord {

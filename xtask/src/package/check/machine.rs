@@ -1,4 +1,4 @@
-//! A Debian in a folder. What runs there sees nothing else of this machine's files.
+//! A Debian chroot that isolates its commands from the host's files.
 
 use std::path::{Path, PathBuf};
 
@@ -7,68 +7,68 @@ use xebec_integration_tests::{command, plans};
 
 use crate::package::host;
 
-/// Becomes a program there.
+/// The script that executes a command inside the chroot.
 const ENTER: &str = include_str!("enter.sh");
 
-/// One machine.
+/// The root directory of a Debian chroot.
 pub(super) struct Machine(PathBuf);
 
 impl Machine {
-    /// The least that Debian's tools call a system, of this machine's release and from where this machine has its packages.
-    pub(super) fn bootstrap(folder: &Path) -> Result<Machine> {
+    /// Bootstraps a minimal Debian system with the host's release and package mirror.
+    pub(super) fn bootstrap(dir: &Path) -> Result<Machine> {
         let (release, mirror) = (host::codename()?, host::mirror()?);
-        std::fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
-        let place = folder.display().to_string();
-        // What it mounts meanwhile ends with it, even if it is killed.
-        let debootstrap = ["--mount", "debootstrap", "--variant=minbase", &release, &place, &mirror];
+        std::fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
+        let root = dir.display().to_string();
+        // In a separate mount namespace, debootstrap's mounts disappear with it, even if it is killed.
+        let debootstrap = ["--mount", "debootstrap", "--variant=minbase", &release, &root, &mirror];
         command::run("unshare", &debootstrap)?;
-        let machine = Machine(folder.to_owned());
+        let machine = Machine(dir.to_owned());
         machine.run(&["apt-get", "update", "--quiet"])?;
         Ok(machine)
     }
 
-    /// Another one with the same files.
-    pub(super) fn copy(&self, folder: &Path) -> Result<Machine> {
-        let [from, to] = [self.0.as_path(), folder].map(|path| path.display().to_string());
+    /// Copies the machine to another directory.
+    pub(super) fn copy(&self, dir: &Path) -> Result<Machine> {
+        let [from, to] = [self.0.as_path(), dir].map(|path| path.display().to_string());
         command::run("cp", &["--archive", "--reflink=auto", &from, &to])?;
-        Ok(Machine(folder.to_owned()))
+        Ok(Machine(dir.to_owned()))
     }
 
-    /// Where one of its files lies on this machine.
-    pub(super) fn at(&self, path: &str) -> PathBuf {
+    /// Returns the host path of a file inside the machine.
+    pub(super) fn host_path(&self, path: &str) -> PathBuf {
         self.0.join(path.trim_start_matches('/'))
     }
 
-    /// Gives it a file.
-    pub(super) fn take(&self, file: &Path, path: &str) -> Result<()> {
-        std::fs::copy(file, self.at(path)).map(drop).with_context(|| format!("copy {}", file.display()))
+    /// Copies a host file into the machine.
+    pub(super) fn copy_in(&self, file: &Path, path: &str) -> Result<()> {
+        std::fs::copy(file, self.host_path(path)).map(drop).with_context(|| format!("copy {}", file.display()))
     }
 
-    /// Installs packages.
+    /// Installs packages with apt-get.
     pub(super) fn install(&self, packages: &[&str]) -> Result<()> {
         let apt = ["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "--yes", "--quiet"];
         self.run(&[apt.as_slice(), packages].concat()).map(drop)
     }
 
-    /// Runs a command there to its end, in this machine's network.
-    pub(super) fn run(&self, words: &[&str]) -> Result<String> {
-        command::run("unshare", &self.entered(words))
+    /// Runs a command in the chroot to completion, in the host's network namespace.
+    pub(super) fn run(&self, command_line: &[&str]) -> Result<String> {
+        command::run("unshare", &self.unshare_arguments(command_line))
     }
 
-    /// The arguments by which `unshare` runs a command there. The directory of the plan is the same inside and outside, so that what a
-    /// command leaves there is found.
-    pub(super) fn entered(&self, words: &[&str]) -> Vec<String> {
+    /// Returns the `unshare` arguments that run a command in the chroot. The plan's directory is mounted at the same
+    /// path inside, so that the host can read what the command writes there.
+    pub(super) fn unshare_arguments(&self, command_line: &[&str]) -> Vec<String> {
         let [root, data] = [&self.0, &plans::package().directory()].map(|path| path.display().to_string());
         let enter = ["--mount", "sh", "-c", ENTER, "enter", &root, &data];
-        enter.into_iter().chain(words.iter().copied()).map(str::to_owned).collect()
+        enter.into_iter().chain(command_line.iter().copied()).map(str::to_owned).collect()
     }
 }
 
-/// Removes machines, be they gone already.
-pub(super) fn remove(folder: &Path) -> Result<()> {
-    match std::fs::remove_dir_all(folder) {
+/// Removes a directory of machines. A missing directory is not an error.
+pub(super) fn remove(dir: &Path) -> Result<()> {
+    match std::fs::remove_dir_all(dir) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("remove {}", folder.display()))
+            Err(error).with_context(|| format!("remove {}", dir.display()))
         }
         _ => Ok(()),
     }

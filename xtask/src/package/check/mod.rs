@@ -1,6 +1,6 @@
-//! `cargo xtask package --check`: whichever way somebody installs Xebec, the machine runs a pod.
+//! `cargo xtask package --check`: verifies that Xebec can run a pod after each installation method.
 //!
-//! Each way gets a machine of its own, a fresh Debian in a folder, so that nothing counts that is installed on this one.
+//! Each method gets its own machine, a fresh Debian chroot, so that software installed on the host has no effect.
 
 mod machine;
 mod pod;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use xebec_integration_tests::artifacts::{without_this_package, workspace};
+use xebec_integration_tests::artifacts::{without_cargo_env, workspace};
 use xebec_integration_tests::command;
 
 use super::platform::Platform;
@@ -18,66 +18,65 @@ use crate::setup;
 use crate::up::signals::Signals;
 use machine::Machine;
 
-/// What a node needs beside Xebec. The Debian package brings it, and the next ones.
-const TOOLS: [&str; 3] = ["containerd", "nftables", "runc"];
+/// Packages that a node needs besides Xebec. The Debian package pulls in these and `RECOMMENDED`.
+const NODE_PACKAGES: [&str; 3] = ["containerd", "nftables", "runc"];
 const RECOMMENDED: [&str; 2] = ["apparmor", "ca-certificates"];
 
-/// How the program comes to a machine.
 enum InstallMethod {
     /// `apt-get install`
     Package(PathBuf),
     /// `tar`
     Archive(PathBuf),
-    /// `cargo install`, of what is committed here
+    /// `cargo install` from this repository's current commit
     Cargo { locked: bool },
 }
 
-/// What others are copied from.
-pub(super) struct Machines {
-    folder: PathBuf,
+/// The base machines from which each check's machine is copied.
+pub(super) struct BaseMachines {
+    dir: PathBuf,
     empty: Machine,
-    /// With what a node needs.
-    equipped: Machine,
+    /// Has the packages that a node needs.
+    with_node_packages: Machine,
 }
 
-/// Gets all that comes from elsewhere, before anything is built for nothing.
-pub(super) fn prepare(folder: &Path, yes: bool) -> Result<Machines> {
-    ensure!(nix::unistd::geteuid().is_root(), "--check makes machines, which needs root");
-    let place = workspace().display().to_string();
-    let is_shallow = command::run("git", &["-C", &place, "rev-parse", "--is-shallow-repository"])?;
+/// Downloads all external inputs first, so that a failure does not waste a build.
+pub(super) fn prepare(dir: &Path, yes: bool) -> Result<BaseMachines> {
+    ensure!(nix::unistd::geteuid().is_root(), "--check needs root to create chroots");
+    let repository = workspace().display().to_string();
+    let is_shallow = command::run("git", &["-C", &repository, "rev-parse", "--is-shallow-repository"])?;
     ensure!(is_shallow.trim() != "true", "cargo cannot install from a shallow clone: git fetch --unshallow");
     setup::run(yes)?;
-    setup::install(&[("debootstrap", "makes an empty Debian")], yes)?;
-    let folder = folder.join("machines");
-    machine::remove(&folder)?; // What an earlier run left.
-    let empty = Machine::bootstrap(&folder.join("empty"))?;
-    empty.install(&[&["--download-only"], TOOLS.as_slice(), &RECOMMENDED].concat())?;
-    let equipped = empty.copy(&folder.join("equipped"))?;
-    equipped.install(&[&["--no-install-recommends"], TOOLS.as_slice()].concat())?;
-    Ok(Machines { folder, empty, equipped })
+    setup::install(&[("debootstrap", "creates a minimal Debian system")], yes)?;
+    let dir = dir.join("machines");
+    machine::remove(&dir)?; // Left over from an earlier run.
+    let empty = Machine::bootstrap(&dir.join("empty"))?;
+    empty.install(&[&["--download-only"], NODE_PACKAGES.as_slice(), &RECOMMENDED].concat())?;
+    let with_node_packages = empty.copy(&dir.join("equipped"))?;
+    with_node_packages.install(&[&["--no-install-recommends"], NODE_PACKAGES.as_slice()].concat())?;
+    Ok(BaseMachines { dir, empty, with_node_packages })
 }
 
-/// Tries all ways with the packages in `folder`.
-pub(super) fn run(machines: &Machines, folder: &Path, here: Platform) -> Result<()> {
+/// Checks every installation method with the packages in `dir`.
+pub(super) fn run(machines: &BaseMachines, dir: &Path, host_platform: Platform) -> Result<()> {
     let _signals = Signals::catch()?;
-    let Machines { folder: place, empty, equipped } = machines;
-    let ways = [
-        InstallMethod::Package(folder.join(debian::name(VERSION, here))),
-        InstallMethod::Archive(folder.join(archive::name(VERSION, here))),
+    let BaseMachines { dir: machines_dir, empty, with_node_packages } = machines;
+    let methods = [
+        InstallMethod::Package(dir.join(debian::name(VERSION, host_platform))),
+        InstallMethod::Archive(dir.join(archive::name(VERSION, host_platform))),
         InstallMethod::Cargo { locked: true },
         InstallMethod::Cargo { locked: false },
     ];
-    for way in ways {
-        let name = way.name();
+    for method in methods {
+        let name = method.name();
         eprintln!("── check: {name}");
-        let base = if matches!(way, InstallMethod::Package(_)) { empty } else { equipped };
-        let machine = base.copy(&place.join("tried"))?;
-        let program = way.install(&machine).with_context(|| format!("install by {name}"))?;
-        pod::run(&machine, program).with_context(|| format!("run a pod with what {name} installed"))?;
+        let base = if matches!(method, InstallMethod::Package(_)) { empty } else { with_node_packages };
+        let machine = base.copy(&machines_dir.join("tried"))?;
+        let binary = method.install(&machine).with_context(|| format!("install with {name}"))?;
+        pod::run(&machine, binary).with_context(|| format!("run a pod after installing with {name}"))?;
         eprintln!("── check: {name}: a pod ran");
-        machine::remove(&place.join("tried"))?;
+        machine::remove(&machines_dir.join("tried"))?;
     }
-    machine::remove(place)
+    machine::remove(machines_dir)
 }
 
 impl InstallMethod {
@@ -90,35 +89,33 @@ impl InstallMethod {
         }
     }
 
-    /// Returns where the program is then.
+    /// Returns the path of the installed binary inside the machine.
     fn install(&self, machine: &Machine) -> Result<&'static str> {
         match self {
             InstallMethod::Package(package) => {
-                machine.take(package, "/xebec.deb")?;
+                machine.copy_in(package, "/xebec.deb")?;
                 machine.install(&["/xebec.deb"])?;
                 Ok("/usr/bin/xebec")
             }
             InstallMethod::Archive(archive) => {
-                machine.take(archive, "/xebec.tar.gz")?;
+                machine.copy_in(archive, "/xebec.tar.gz")?;
                 machine.run(&["tar", "-xzf", "/xebec.tar.gz", "-C", "/opt", "--strip-components=1"])?;
                 Ok("/opt/xebec")
             }
             InstallMethod::Cargo { locked } => {
-                cargo_install(&machine.at("/usr/local"), *locked)?;
+                cargo_install(&machine.host_path("/usr/local"), *locked)?;
                 Ok("/usr/local/bin/xebec")
             }
         }
     }
 }
 
-/// As a stranger runs it: in a folder that has no settings of ours, and without `protoc`.
+/// Runs `cargo install` as a user would: outside this workspace's cargo configuration, and without `protoc`.
 fn cargo_install(root: &Path, locked: bool) -> Result<()> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    without_this_package(&mut cargo)
-        .args(["install", "xebec", "--git"])
-        .arg(format!("file://{}", workspace().display()));
+    without_cargo_env(&mut cargo).args(["install", "xebec", "--git"]).arg(format!("file://{}", workspace().display()));
     cargo.args(locked.then_some("--locked")).arg("--root").arg(root);
-    // Both builds share what is the same.
+    // Both builds share one target directory.
     cargo.arg("--target-dir").arg(workspace().join("target/installed"));
     let status = cargo.env("PROTOC", "/dev/null").current_dir("/").status().context("start cargo")?;
     ensure!(status.success(), "cargo failed ({status})");

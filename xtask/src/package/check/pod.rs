@@ -1,4 +1,4 @@
-//! A cluster of one on a machine, with a pod.
+//! Runs a single-node cluster with one pod inside a test machine.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,60 +6,62 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use xebec_integration_tests::artifacts::workspace;
+use xebec_integration_tests::cluster::dev_cluster;
 use xebec_integration_tests::cluster::without_registries;
-use xebec_integration_tests::hosts::{self, Plan};
-use xebec_integration_tests::process::Process;
-use xebec_integration_tests::{cleanup, command, images, one_machine, plans, wait};
+use xebec_integration_tests::hosts::process::Process;
+use xebec_integration_tests::hosts::{self, ClusterPlan};
+use xebec_integration_tests::{cleanup, command, images, plans, wait};
 
 use super::machine::Machine;
 
-/// It makes a cluster first.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// A pod ends within ten seconds.
-const END: Duration = Duration::from_secs(60);
-/// What the pod says.
-const WORD: &str = "Ahoy";
+/// Includes the time to create the cluster.
+const POD_START_TIMEOUT: Duration = Duration::from_secs(120);
+/// A pod terminates within ten seconds.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pod's expected log output.
+const GREETING: &str = "Ahoy";
 
-/// Runs one with `program`, and ends everything again.
-pub(super) fn run(machine: &Machine, program: &str) -> Result<()> {
+/// Runs a cluster and a pod with `binary`, then cleans up.
+pub(super) fn run(machine: &Machine, binary: &str) -> Result<()> {
     let plan = plans::package();
     cleanup::remove_everything(&plan)?;
-    let ran = come_and_go(&plan, machine, program);
-    wait::resume(); // After Ctrl-C too, what was started is waited for.
-    ran.and(cleanup::remove_everything(&plan))
+    let result = start_and_stop(&plan, machine, binary);
+    wait::resume(); // Wait for the started processes even after Ctrl-C.
+    result.and(cleanup::remove_everything(&plan))
 }
 
-fn come_and_go(plan: &Plan, machine: &Machine, program: &str) -> Result<()> {
+fn start_and_stop(plan: &ClusterPlan, machine: &Machine, binary: &str) -> Result<()> {
     hosts::build(plan)?;
     let host = plan.worker(1);
     let directory = plan.directory().join(&host.name);
-    let arguments = one_machine::arguments(plan, &host, &objects())?;
+    let arguments = dev_cluster::arguments(plan, &host, &objects())?;
     let environment = without_registries(&directory)?;
-    let words: Vec<&str> = std::iter::once(program).chain(arguments.iter().map(String::as_str)).collect();
+    let command_line: Vec<&str> = std::iter::once(binary).chain(arguments.iter().map(String::as_str)).collect();
     let log = workspace().join("target/package/check.log");
-    let mut dev = Process::start(&host, Path::new("unshare"), &machine.entered(&words), &environment, &log)?;
+    let mut dev =
+        Process::start(&host, Path::new("unshare"), &machine.unshare_arguments(&command_line), &environment, &log)?;
 
     let kubeconfig = directory.join("server/admin.kubeconfig").display().to_string();
-    let logs = machine.entered(&[program, "logs", "deployment/hello", "--kubeconfig", &kubeconfig]);
+    let logs = machine.unshare_arguments(&[binary, "logs", "deployment/hello", "--kubeconfig", &kubeconfig]);
     let network = format!("--net={}", host.namespace_path().display());
-    let ask = [vec![network, "unshare".to_owned()], logs].concat();
-    let heard = wait::until("the pod", PATIENCE, || {
+    let logs_command = [vec![network, "unshare".to_owned()], logs].concat();
+    let result = wait::until("the pod", POD_START_TIMEOUT, || {
         dev.check_running()?;
-        let said = command::run("nsenter", &ask)?;
-        ensure!(said.trim() == WORD, "it says {said:?}");
+        let output = command::run("nsenter", &logs_command)?;
+        ensure!(output.trim() == GREETING, "unexpected pod log: {output:?}");
         Ok(())
     });
-    heard.with_context(|| format!("the cluster's log is {}", log.display()))?;
+    result.with_context(|| format!("see the cluster log at {}", log.display()))?;
 
-    dev.end(END)?;
-    let left = cleanup::left(plan)?;
-    ensure!(left.is_empty(), "{left:?} stay");
+    dev.stop(SHUTDOWN_TIMEOUT)?;
+    let leftovers = cleanup::leftovers(plan)?;
+    ensure!(leftovers.is_empty(), "left behind after shutdown: {leftovers:?}");
     Ok(())
 }
 
-/// By a Deployment, which tries again while the cluster is not complete.
+/// Uses a Deployment, which retries until the cluster is fully up.
 fn objects() -> Value {
-    let script = format!("echo {WORD}; exec sleep 3600");
+    let script = format!("echo {GREETING}; exec sleep 3600");
     let container = json!({"name": "hello", "image": images::BUSYBOX, "command": ["sh", "-c", script]});
     let template = json!({"metadata": {"labels": {"app": "hello"}}, "spec": {"containers": [container]}});
     json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "hello"},

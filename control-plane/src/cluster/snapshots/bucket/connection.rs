@@ -1,4 +1,4 @@
-//! HTTP to a store, with TLS as masters speak it everywhere.
+//! The HTTP client for the object store, with the same TLS setup that masters use elsewhere.
 
 use std::time::Duration;
 
@@ -6,17 +6,18 @@ use object_store::ClientOptions;
 use object_store::client::{HttpClient, HttpConnector};
 use reqwest::Client;
 use reqwest::redirect::Policy;
+use xebec_apiserver::outbound::tls::Trust;
+use xebec_apiserver::outbound::web::client;
 
 use super::super::error::SnapshotError;
 use super::{BucketConfig, Endpoint};
-use crate::outbound::tls::Trust;
-use crate::outbound::web::client;
 
-const CONNECT: Duration = Duration::from_secs(10);
-/// For the answer to one request, a part of an upload included, and then for each piece of its body.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Applies to the response to each request, including the upload of a part, and then to each chunk of the response
+/// body.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Gives the library our own client instead of one of its making.
+/// Makes `object_store` use our HTTP client instead of building its own.
 #[derive(Debug)]
 pub(super) struct Connector(Client);
 
@@ -25,7 +26,7 @@ impl Connector {
         Connector::build(config, config.endpoint.as_ref().is_some_and(Endpoint::is_loopback))
     }
 
-    /// With the store's trust. `is_direct`: a proxy of the environment is not used.
+    /// Builds a client that trusts the store's CAs. If `is_direct`, proxy environment variables are ignored.
     pub(super) fn build(config: &BucketConfig, is_direct: bool) -> Result<Connector, SnapshotError> {
         let failed = |source| SnapshotError::Tls { address: config.address.to_string(), source };
         let trust = match &config.ca_file {
@@ -36,7 +37,7 @@ impl Connector {
             })?),
         };
         let builder = client(&trust, is_direct).map_err(failed)?;
-        let builder = builder.redirect(Policy::none()).connect_timeout(CONNECT).read_timeout(PATIENCE);
+        let builder = builder.redirect(Policy::none()).connect_timeout(CONNECT_TIMEOUT).read_timeout(READ_TIMEOUT);
         builder.build().map(Connector).map_err(|source| failed(source.into()))
     }
 }

@@ -1,24 +1,26 @@
-//! Who we are to a store: from a file that only its owner may read, or from the environment. Both have the names that AWS' tools use.
+//! Reads S3 credentials from a file that only its owner may read, or from the environment. Both use the setting names
+//! of the AWS tools.
 //!
-//! Besides fixed keys they may name a role. The instance metadata service is asked only if they say so: a master whose keys were
-//! forgotten reports that at once, and does not wait for an address that may not exist.
+//! The settings can specify a role instead of static keys. The instance metadata service is queried only if they
+//! request it, so that a master with missing keys reports the error immediately instead of waiting for an address that
+//! may not exist.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use object_store::aws::AmazonS3ConfigKey as Key;
+use xebec_apiserver::outbound::web::is_loopback;
 
 use super::super::error::SnapshotError;
-use crate::outbound::web::is_here;
 
-/// The section of the file that counts, as what stands before any section does.
+/// The only section of the file that is read, along with any lines before the first section.
 const SECTION: &str = "[default]";
-const FOR_OTHERS: u32 = 0o077;
+const GROUP_OTHER_MODE_BITS: u32 = 0o077;
 
-/// No Debug: it would show secrets.
+/// Does not implement `Debug`, which would print secrets.
 #[derive(PartialEq, Eq)]
 pub(super) enum Credentials {
-    /// An access key. One that expires has a session token.
+    /// An access key. Temporary keys have a session token.
     Keys { id: String, secret: String, session: Option<String> },
     /// A role that STS grants for the OpenID Connect token in a file.
     WebIdentity { role: String, token_file: String, sts_endpoint: Option<String> },
@@ -27,26 +29,27 @@ pub(super) enum Credentials {
 }
 
 impl Credentials {
-    /// From the file if there is one. Read each time that they are needed, so that new ones take effect at once.
+    /// Reads from `file` if given, otherwise from the environment. Called on every use, so that new credentials take
+    /// effect immediately.
     pub(super) fn read(file: Option<&Path>, address: &impl ToString) -> Result<Credentials, SnapshotError> {
         let Some(path) = file else {
             let variable = |name: &str| {
                 std::env::var(format!("AWS_{}", name.trim_start_matches("aws_").to_ascii_uppercase())).ok()
             };
-            return Credentials::of(variable)
+            return Credentials::from_lookup(variable)
                 .ok_or_else(|| SnapshotError::NoCredentials { address: address.to_string() });
         };
         let failed = |source| SnapshotError::File { operation: "read", path: path.to_owned(), source };
         let mode = path.metadata().map_err(failed)?.permissions().mode();
-        if mode & FOR_OTHERS != 0 {
+        if mode & GROUP_OTHER_MODE_BITS != 0 {
             return Err(SnapshotError::OpenCredentials { path: path.to_owned() });
         }
         let text = std::fs::read_to_string(path).map_err(failed)?;
-        let found = Credentials::of(|name| value(&text, name));
+        let found = Credentials::from_lookup(|name| value(&text, name));
         found.ok_or_else(|| SnapshotError::BadCredentials { path: path.to_owned() })
     }
 
-    fn of(value: impl Fn(&str) -> Option<String>) -> Option<Credentials> {
+    fn from_lookup(value: impl Fn(&str) -> Option<String>) -> Option<Credentials> {
         let value = |name| value(name).filter(|value| !value.is_empty());
         match (value("aws_access_key_id"), value("aws_secret_access_key")) {
             (None, None) => {}
@@ -59,21 +62,22 @@ impl Credentials {
             return Some(Credentials::WebIdentity { role, token_file, sts_endpoint });
         }
         let endpoint = value("ec2_metadata_service_endpoint").map(|url| url.trim_end_matches('/').to_owned());
-        let is_wanted = endpoint.is_some() || value("credential_source").as_deref() == Some("Ec2InstanceMetadata");
-        is_wanted.then_some(Credentials::Instance { endpoint })
+        let is_requested = endpoint.is_some() || value("credential_source").as_deref() == Some("Ec2InstanceMetadata");
+        is_requested.then_some(Credentials::Instance { endpoint })
     }
 
-    /// Whether they are fetched without a proxy: that would answer with its own machine's role, or reach its own loopback.
-    pub(super) fn is_local(&self) -> bool {
+    /// Whether credentials must be fetched without a proxy. A proxy would return the role of its own machine, or
+    /// connect to its own loopback address.
+    pub(super) fn bypasses_proxy(&self) -> bool {
         match self {
             Credentials::WebIdentity { sts_endpoint, .. } => {
-                sts_endpoint.as_ref().and_then(|url| url.parse().ok()).is_some_and(|url| is_here(&url))
+                sts_endpoint.as_ref().and_then(|url| url.parse().ok()).is_some_and(|url| is_loopback(&url))
             }
             Credentials::Keys { .. } | Credentials::Instance { .. } => true,
         }
     }
 
-    /// As the library's settings.
+    /// Converts the credentials to `object_store` settings.
     pub(super) fn settings(self) -> impl Iterator<Item = (Key, String)> {
         let settings = match self {
             Credentials::Keys { id, secret, session } => {
@@ -91,12 +95,12 @@ impl Credentials {
 }
 
 fn value(text: &str, name: &str) -> Option<String> {
-    let mut counts = true;
+    let mut in_default_section = true;
     let lines = text.lines().map(str::trim).filter(|line| {
         if line.starts_with('[') {
-            counts = *line == SECTION;
+            in_default_section = *line == SECTION;
         }
-        counts
+        in_default_section
     });
     let mut values = lines.filter_map(|line| line.split_once('='));
     values.find(|(found, _)| found.trim() == name).map(|(_, value)| value.trim().to_owned())
@@ -116,18 +120,18 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_aws_tools_is_understood() {
+    fn parses_aws_credentials_file() {
         let plain = "aws_access_key_id = key\naws_secret_access_key=a=b\n";
         let several = "[other]\naws_access_key_id = no\naws_secret_access_key = no\n[default]\n# ours\naws_access_key_id = key\n\
                        aws_secret_access_key = a=b\naws_session_token = t\n[last]\naws_session_token = no\n";
         for (text, session) in [(plain, None), (several, Some("t".to_owned()))] {
-            let expect = Credentials::Keys { id: "key".to_owned(), secret: "a=b".to_owned(), session };
-            assert!(read(text, 0o600).unwrap_or_else(|error| panic!("{error}")) == expect, "{text}");
+            let expected = Credentials::Keys { id: "key".to_owned(), secret: "a=b".to_owned(), session };
+            assert!(read(text, 0o600).unwrap_or_else(|error| panic!("{error}")) == expected, "{text}");
         }
     }
 
     #[test]
-    fn half_of_them_and_what_others_may_read_is_refused() {
+    fn rejects_incomplete_or_group_readable_credentials() {
         for text in ["", "aws_access_key_id = key\n", "aws_access_key_id = key\naws_secret_access_key =\n"] {
             assert!(matches!(read(text, 0o600), Err(SnapshotError::BadCredentials { .. })), "{text}");
         }
@@ -136,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_used_only_where_it_is_named_and_there_are_no_keys() {
+    fn instance_role_is_used_only_if_requested_and_no_keys_are_set() {
         let instance = "credential_source = Ec2InstanceMetadata\n";
         assert!(matches!(read(instance, 0o600), Ok(Credentials::Instance { endpoint: None })));
         for other in ["aws_access_key_id = key\n", "role_arn = arn:aws:iam::1:role/other\n"] {

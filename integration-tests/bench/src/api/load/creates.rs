@@ -1,36 +1,36 @@
-//! Pods, created one after another by each client.
+//! The create workload: each client creates pods one after another.
 
 use anyhow::{Context, Result, ensure};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Callers, Pods, lists};
+use super::{ClientPool, Pods, lists};
 use crate::api::client::Connection;
-use crate::load::{Clock, Figures, Span, Tally};
+use crate::load::{Clock, RunDuration, RunStats, Tally};
 
-/// So many numbers belong to one client.
-const NUMBERS: usize = 1_000_000;
+/// Size of the range of pod numbers reserved for each client.
+const NUMBERS_PER_CLIENT: usize = 1_000_000;
 
-/// Creates for a while in a namespace of their own, then looks whether all of them are there.
-pub async fn creates(callers: &Callers, pods: &Pods, span: Span) -> Result<Figures> {
-    pods.open(callers.connection(0)).await?;
+/// Creates pods in a dedicated namespace for the duration of `span`, then verifies that all of them exist.
+pub async fn creates(pool: &ClientPool, pods: &Pods, span: RunDuration) -> Result<RunStats> {
+    pods.create_namespace(pool.connection(0)).await?;
     let mut clients = JoinSet::new();
-    for client in 0..callers.clients() {
-        let (connection, pods) = (callers.connection(client).clone(), pods.clone());
-        clients.spawn(create(connection, pods, client * NUMBERS, span.clock()));
+    for client in 0..pool.clients() {
+        let (connection, pods) = (pool.connection(client).clone(), pods.clone());
+        clients.spawn(create(connection, pods, client * NUMBERS_PER_CLIENT, span.clock()));
     }
     let (mut tallies, mut created) = (Vec::new(), Vec::new());
     while let Some(client) = clients.join_next().await {
-        let (tally, numbers) = client.context("a client")??;
+        let (tally, numbers) = client.context("client task failed")??;
         tallies.push(tally);
         created.extend(numbers);
     }
     created.sort_unstable();
-    lists::all_there(callers.connection(0), pods, &created).await.context("read back what was created")?;
-    Ok(span.figures(tallies))
+    lists::check_all_exist(pool.connection(0), pods, &created).await.context("list the created pods")?;
+    Ok(span.stats(tallies))
 }
 
-/// Gives the numbers that it has created, too.
+/// Also returns the range of pod numbers that it created.
 async fn create(
     connection: Connection,
     pods: Pods,
@@ -38,10 +38,10 @@ async fn create(
     mut clock: Clock,
 ) -> Result<(Tally, std::ops::Range<usize>)> {
     let (mut number, mut newest) = (first, 0);
-    while clock.runs() {
+    while clock.is_running() {
         let start = Instant::now();
         let revision = pods.create(&connection, number).await?;
-        clock.note(start);
+        clock.record(start);
         ensure!(revision > newest, "a later pod has revision {revision}, an earlier one had {newest}");
         newest = revision;
         number += 1;

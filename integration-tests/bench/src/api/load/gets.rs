@@ -1,4 +1,4 @@
-//! Reads of single pods that [`super::Pods::fill`] made.
+//! The get workload: reads single pods that [`super::Pods::fill`] created.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -6,24 +6,24 @@ use http::Method;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Callers, Pods};
+use super::{ClientPool, Pods};
 use crate::api::client::Connection;
-use crate::load::{Clock, Figures, Span, Tally};
+use crate::load::{Clock, RunDuration, RunStats, Tally};
 
-/// Reads for a while out of the first `count`.
-pub async fn gets(callers: &Callers, pods: &Pods, count: usize, span: Span) -> Result<Figures> {
+/// Reads from the first `count` pods for the duration of `span`.
+pub async fn gets(pool: &ClientPool, pods: &Pods, count: usize, span: RunDuration) -> Result<RunStats> {
     let mut clients = JoinSet::new();
-    for client in 0..callers.clients() {
-        let (connection, pods) = (callers.connection(client).clone(), pods.clone());
-        // Coprime to the number of pods, so that all are read, in no order.
-        let numbers = (client..).map(move |turn| turn * 7919 % count);
+    for client in 0..pool.clients() {
+        let (connection, pods) = (pool.connection(client).clone(), pods.clone());
+        // The stride is coprime to the number of pods, so that all are read, in scattered order.
+        let numbers = (client..).map(move |index| index * 7919 % count);
         clients.spawn(get(connection, pods, numbers, span.clock()));
     }
     let mut tallies = Vec::new();
     while let Some(client) = clients.join_next().await {
-        tallies.push(client.context("a client")??);
+        tallies.push(client.context("client task failed")??);
     }
-    Ok(span.figures(tallies))
+    Ok(span.stats(tallies))
 }
 
 async fn get(
@@ -32,11 +32,11 @@ async fn get(
     mut numbers: impl Iterator<Item = usize>,
     mut clock: Clock,
 ) -> Result<Tally> {
-    while let Some(number) = numbers.next().filter(|_| clock.runs()) {
+    while let Some(number) = numbers.next().filter(|_| clock.is_running()) {
         let start = Instant::now();
-        let answer = connection.ask(Method::GET, &pods.path(number), Bytes::new()).await?;
-        clock.note(start);
-        pods.check_answer(&answer, 200, number)?;
+        let response = connection.request(Method::GET, &pods.path(number), Bytes::new()).await?;
+        clock.record(start);
+        pods.check_response(&response, 200, number)?;
     }
     Ok(clock.tally())
 }

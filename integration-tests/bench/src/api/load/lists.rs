@@ -1,4 +1,4 @@
-//! Everything in a namespace at once.
+//! The list workload: all pods of a namespace in one request.
 
 use std::time::Duration;
 
@@ -10,14 +10,13 @@ use tokio::time::Instant;
 
 use super::Pods;
 use super::pods::PodFields;
-use crate::api::client::{Answer, Connection};
+use crate::api::client::{ApiResponse, Connection};
 
-/// What came of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListResult {
     /// From the request to the last byte.
     pub took: Duration,
-    /// Bytes of the answer.
+    /// Size of the response.
     pub bytes: usize,
 }
 
@@ -36,26 +35,26 @@ pub(super) struct Metadata {
     r#continue: String,
 }
 
-/// Lists them, and checks that exactly the first `count` are there.
+/// Lists the pods and checks that exactly the first `count` exist.
 pub async fn list(connection: &Connection, pods: &Pods, count: usize) -> Result<ListResult> {
     let start = Instant::now();
-    let answer = connection.ask(Method::GET, &pods.collection(), Bytes::new()).await?;
-    let listed = ListResult { took: start.elapsed(), bytes: answer.size() };
-    check(&answer, pods, &(0..count).collect::<Vec<_>>())?;
+    let response = connection.request(Method::GET, &pods.collection(), Bytes::new()).await?;
+    let listed = ListResult { took: start.elapsed(), bytes: response.size() };
+    check(&response, pods, &(0..count).collect::<Vec<_>>())?;
     Ok(listed)
 }
 
-/// Checks that exactly those with these numbers, which are sorted, are there.
-pub(super) async fn all_there(connection: &Connection, pods: &Pods, numbers: &[usize]) -> Result<()> {
-    let answer = connection.ask(Method::GET, &pods.collection(), Bytes::new()).await?;
-    check(&answer, pods, numbers).map(drop)
+/// Checks that exactly the pods with these numbers exist. `numbers` must be sorted.
+pub(super) async fn check_all_exist(connection: &Connection, pods: &Pods, numbers: &[usize]) -> Result<()> {
+    let response = connection.request(Method::GET, &pods.collection(), Bytes::new()).await?;
+    check(&response, pods, numbers).map(drop)
 }
 
-fn check(answer: &Answer, pods: &Pods, numbers: &[usize]) -> Result<()> {
-    let body = answer.expect(200)?.body();
-    let list: List<'_> = serde_json::from_slice(&body).context("a list that cannot be read")?;
-    ensure!(list.metadata.r#continue.is_empty(), "a list without a limit ends before everything is listed");
-    let revision: u64 = list.metadata.resource_version.parse().context("the revision of a list")?;
+fn check(response: &ApiResponse, pods: &Pods, numbers: &[usize]) -> Result<()> {
+    let body = response.expect(200)?.body();
+    let list: List<'_> = serde_json::from_slice(&body).context("parse the pod list")?;
+    ensure!(list.metadata.r#continue.is_empty(), "a list without a limit returned a continue token");
+    let revision: u64 = list.metadata.resource_version.parse().context("parse the list's resourceVersion")?;
     ensure!(list.items.len() == numbers.len(), "{} pods were created, {} are listed", numbers.len(), list.items.len());
     for (number, item) in numbers.iter().zip(list.items) {
         let newest = pods.check(&item, *number)?;

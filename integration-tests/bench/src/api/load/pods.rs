@@ -1,4 +1,4 @@
-//! Pods: what one holds can be told from its number, so that whatever is read can be checked.
+//! Test pods whose content is derived from their number, so that every read can be verified.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -10,20 +10,20 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Callers;
-use crate::api::client::{Answer, Connection};
+use super::ClientPool;
+use crate::api::client::{ApiResponse, Connection};
 
-/// Creates under way while a namespace is filled.
-const FILLERS: usize = 64;
+/// Concurrent creates while a namespace is filled.
+const FILL_CONCURRENCY: usize = 64;
 
-/// Pods of one namespace.
+/// The test pods of one namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pods {
-    /// Where they are; they have it to themselves.
+    /// Used for nothing but these pods.
     pub namespace: String,
 }
 
-/// As much of a pod as is checked.
+/// The pod fields that are verified.
 #[derive(Debug, Deserialize)]
 pub(super) struct PodFields<'a> {
     #[serde(borrow)]
@@ -66,34 +66,34 @@ struct Container<'a> {
 }
 
 impl Pods {
-    /// In a namespace of this name.
     pub fn new(namespace: impl Into<String>) -> Pods {
         Pods { namespace: namespace.into() }
     }
 
-    /// Makes the namespace and the account that pods in it run as.
-    pub async fn open(&self, connection: &Connection) -> Result<()> {
-        let post = async |path: String, body: Value| connection.ask(Method::POST, &path, body.to_string().into()).await;
+    /// Creates the namespace and its default ServiceAccount.
+    pub async fn create_namespace(&self, connection: &Connection) -> Result<()> {
+        let post =
+            async |path: String, body: Value| connection.request(Method::POST, &path, body.to_string().into()).await;
         let namespace = json!({"metadata": {"name": self.namespace}});
         post("/api/v1/namespaces".to_owned(), namespace).await?.expect(201)?;
         let account = json!({"metadata": {"name": "default"}});
         let path = format!("/api/v1/namespaces/{}/serviceaccounts", self.namespace);
-        let made = post(path, account).await?;
-        // A controller may have been quicker.
-        if made.code == 409 { Ok(()) } else { made.expect(201).map(drop) }
+        let response = post(path, account).await?;
+        // The controller may have created it first.
+        if response.code == 409 { Ok(()) } else { response.expect(201).map(drop) }
     }
 
-    /// The path of all of them.
+    /// Returns the path of the pod collection.
     pub fn collection(&self) -> String {
         format!("/api/v1/namespaces/{}/pods", self.namespace)
     }
 
-    /// The path of one.
+    /// Returns the path of one pod.
     pub fn path(&self, number: usize) -> String {
         format!("{}/{}", self.collection(), name(number))
     }
 
-    /// One as it is created, about a kilobyte. No scheduler takes it for its own.
+    /// Returns the create request body, about 1 KB. Its `schedulerName` matches no scheduler.
     pub fn body(&self, number: usize) -> Bytes {
         let (name, note, image) = (name(number), note(number), image(number));
         let body = json!({
@@ -119,34 +119,35 @@ impl Pods {
         body.to_string().into()
     }
 
-    /// Creates one and checks what is answered; gives its revision.
+    /// Creates a pod, verifies the response and returns its revision.
     pub(super) async fn create(&self, connection: &Connection, number: usize) -> Result<u64> {
-        let answer = connection.ask(Method::POST, &self.collection(), self.body(number)).await?;
-        self.check_answer(&answer, 201, number)
+        let response = connection.request(Method::POST, &self.collection(), self.body(number)).await?;
+        self.check_response(&response, 201, number)
     }
 
-    /// Creates those with the numbers from 0 on.
-    pub async fn fill(&self, callers: &Callers, count: usize) -> Result<()> {
-        let creates = stream::iter(0..count)
-            .map(|number| async move { self.create(callers.connection(number % FILLERS), number).await.map(drop) });
-        creates.buffer_unordered(FILLERS).try_collect().await.context("fill a namespace")
+    /// Creates the pods numbered `0..count`.
+    pub async fn fill(&self, pool: &ClientPool, count: usize) -> Result<()> {
+        let creates = stream::iter(0..count).map(|number| async move {
+            self.create(pool.connection(number % FILL_CONCURRENCY), number).await.map(drop)
+        });
+        creates.buffer_unordered(FILL_CONCURRENCY).try_collect().await.context("fill a namespace")
     }
 
-    /// Checks the answer about one; gives its revision.
-    pub(super) fn check_answer(&self, answer: &Answer, code: u16, number: usize) -> Result<u64> {
-        let body = answer.expect(code)?.body();
-        let seen: PodFields<'_> = serde_json::from_slice(&body).context("a pod that cannot be read")?;
-        self.check(&seen, number)
+    /// Verifies a single-pod response and returns the pod's revision.
+    pub(super) fn check_response(&self, response: &ApiResponse, code: u16, number: usize) -> Result<u64> {
+        let body = response.expect(code)?.body();
+        let pod: PodFields<'_> = serde_json::from_slice(&body).context("parse the pod")?;
+        self.check(&pod, number)
     }
 
-    /// Checks that it is the pod with this number; gives its revision.
-    pub(super) fn check(&self, seen: &PodFields<'_>, number: usize) -> Result<u64> {
-        let (metadata, name) = (&seen.metadata, name(number));
+    /// Verifies that this is the pod with this number, and returns its revision.
+    pub(super) fn check(&self, pod: &PodFields<'_>, number: usize) -> Result<u64> {
+        let (metadata, name) = (&pod.metadata, name(number));
         ensure!(metadata.name == name, "expected {name}, got {}", metadata.name);
         ensure!(metadata.namespace == self.namespace, "{name} is in the namespace {}", metadata.namespace);
         ensure!(!metadata.uid.is_empty(), "{name} has no uid");
         ensure!(metadata.annotations.note == note(number), "the annotation of {name} is not what was written");
-        let images: Vec<&str> = seen.spec.containers.iter().map(|container| container.image.as_ref()).collect();
+        let images: Vec<&str> = pod.spec.containers.iter().map(|container| container.image.as_ref()).collect();
         ensure!(images == [image(number)], "the image of {name} is not what was written");
         let revision = metadata.resource_version.parse().ok().filter(|revision| *revision > 0);
         revision.with_context(|| format!("{name} has the revision {:?}", metadata.resource_version))
@@ -154,10 +155,10 @@ impl Pods {
 }
 
 impl PodFields<'_> {
-    /// Which it says it is.
+    /// Returns the number in the pod's name.
     pub(super) fn number(&self) -> Result<usize> {
         let number = self.metadata.name.strip_prefix(PREFIX).and_then(|number| number.parse().ok());
-        number.with_context(|| format!("nobody has created {}", self.metadata.name))
+        number.with_context(|| format!("pod {} was not created by the benchmark", self.metadata.name))
     }
 }
 
@@ -171,12 +172,12 @@ fn image(number: usize) -> String {
     format!("registry.example/shop/till:{number}")
 }
 
-/// Text that is another for each.
+/// Returns an annotation value that is unique to the pod.
 fn note(number: usize) -> String {
     let mut text = String::with_capacity(200);
-    for turn in 0..10_u64 {
-        let mixed = (number as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(turn as u32 * 6);
-        write!(text, "{mixed:016x}-").expect("a string takes it");
+    for round in 0..10_u64 {
+        let mixed = (number as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(round as u32 * 6);
+        write!(text, "{mixed:016x}-").expect("writing to a String cannot fail");
     }
     text
 }
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_known_by_all_that_it_holds() {
+    fn check_detects_a_mismatch_in_any_field() {
         let pod = stored(3);
         assert_eq!(check(&pod, 3).unwrap(), 7);
         assert!(check(&pod, 4).is_err());

@@ -1,7 +1,7 @@
-//! The comparison: which loads, in which order, and what is said about them.
+//! Runs the API benchmarks in order and reports the comparison.
 //!
-//! Creates, reads and watches are played on all contestants in turns, while all of them run. What takes memory is played on one
-//! after the other, each alone on the machine and new.
+//! Creates, gets and watches run against each candidate in turn while all of them are up. Memory-heavy benchmarks run
+//! against one freshly started candidate at a time, alone on the machine.
 
 mod plan;
 
@@ -13,30 +13,31 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use super::load::{self, Callers, ListResult, Pods, WatchResult};
-use super::rig::{Cluster, Contestant, Program};
-use crate::load::Figures;
+use super::load::{self, ClientPool, ListResult, Pods, WatchResult};
+use super::rig::{Candidate, Cluster, ServerKind};
+use crate::load::RunStats;
 use crate::report::machine::load_average;
 use crate::report::row::{Column, Goal, Row, Value};
 use crate::report::turns::{Contender, Turns};
-use crate::report::{megabytes, people, table};
+use crate::report::{format_clients, megabytes, table};
 use crate::rig::Usage;
 
-/// Clients that fill a namespace.
-const FILLERS: usize = 64;
-/// Lists after each other; the first may find something to make that the others use again.
+/// Number of clients that fill a namespace.
+const FILL_CLIENTS: usize = 64;
+/// Number of consecutive lists; the first may build state that the others reuse.
 const LISTS: usize = 15;
-/// Time for a server to put its house in order before its memory is looked at.
-const SETTLE: Duration = Duration::from_secs(3);
+/// Time for a server to finish background work before its memory is measured.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 
-/// Runs the plan; ours come first. Prints as it goes, and a table at the end.
-pub async fn compare(plan: &Plan, contestants: &[Contestant], dir: &Path) -> Result<()> {
-    let ours = contestants.iter().filter(|contestant| matches!(contestant.program, Program::Xebec { .. })).count();
-    let mut comparison = Comparison { plan, contestants, dir, ours, rows: Vec::new(), spaces: Cell::new(0) };
-    comparison.side_by_side().await?;
+/// Runs the plan. Xebec candidates must come first. Prints each row as it completes, and a table at the end.
+pub async fn compare(plan: &Plan, candidates: &[Candidate], dir: &Path) -> Result<()> {
+    let xebec_count =
+        candidates.iter().filter(|candidate| matches!(candidate.program, ServerKind::Xebec { .. })).count();
+    let mut comparison = Comparison { plan, candidates, dir, xebec_count, rows: Vec::new(), namespaces: Cell::new(0) };
+    comparison.run_side_by_side().await?;
     if plan.has(Benchmark::Lists) {
         for pods in &plan.listed {
-            comparison.one_by_one(*pods).await.with_context(|| format!("with {pods} pods"))?;
+            comparison.run_isolated(*pods).await.with_context(|| format!("with {pods} pods"))?;
         }
     }
     table::print(&comparison.rows);
@@ -45,70 +46,77 @@ pub async fn compare(plan: &Plan, contestants: &[Contestant], dir: &Path) -> Res
 
 struct Comparison<'a> {
     plan: &'a Plan,
-    contestants: &'a [Contestant],
+    candidates: &'a [Candidate],
     dir: &'a Path,
-    ours: usize,
+    xebec_count: usize,
     rows: Vec<Row>,
-    /// Namespaces so far.
-    spaces: Cell<usize>,
+    /// Number of namespaces used so far.
+    namespaces: Cell<usize>,
 }
 
-/// What one contestant made of many pods.
+/// One candidate's results with many pods.
 struct PodLoadResult {
-    /// Memory of all its processes before there were any, with them, and at most while they were listed.
+    /// Memory of all its processes: before creating the pods, with the pods, and at the peak while listing them.
     before: Usage,
-    with: Usage,
+    with_pods: Usage,
     listing: Usage,
     lists: Vec<ListResult>,
-    /// Pods created a second.
-    filled: f64,
+    /// Pods created per second.
+    create_rate: f64,
 }
 
-/// What is said about so many pods.
-struct Figure {
-    what: &'static str,
+/// A metric derived from a [`PodLoadResult`].
+struct PodLoadMetric {
+    name: &'static str,
     unit: &'static str,
     goal: Goal,
-    of: fn(&PodLoadResult, usize) -> Vec<f64>,
+    values: fn(&PodLoadResult, usize) -> Vec<f64>,
 }
 
-const HELD: [Figure; 5] = [
-    Figure {
-        what: "list",
+const POD_LOAD_METRICS: [PodLoadMetric; 5] = [
+    PodLoadMetric {
+        name: "list",
         unit: "ms",
         goal: Goal::AtMost(1.0),
-        of: |held, _| held.lists.iter().map(|list| list.took.as_secs_f64() * 1000.0).collect(),
+        values: |result, _| result.lists.iter().map(|list| list.took.as_secs_f64() * 1000.0).collect(),
     },
-    Figure {
-        what: "bytes of the list",
+    PodLoadMetric {
+        name: "list response size",
         unit: "MB",
         goal: Goal::None,
-        of: |held, _| held.lists.iter().map(|list| megabytes(list.bytes as u64)).collect(),
+        values: |result, _| result.lists.iter().map(|list| megabytes(list.bytes as u64)).collect(),
     },
-    Figure {
-        what: "memory for the list",
+    PodLoadMetric {
+        name: "memory for the list",
         unit: "MB",
         goal: Goal::AtMost(1.0),
-        of: |held, _| vec![megabytes(held.listing.peak.saturating_sub(held.with.resident))],
+        values: |result, _| vec![megabytes(result.listing.peak.saturating_sub(result.with_pods.resident))],
     },
-    Figure {
-        what: "memory for a pod",
+    PodLoadMetric {
+        name: "memory per pod",
         unit: "bytes",
         goal: Goal::AtMost(1.0),
-        of: |held, pods| vec![held.with.anonymous.saturating_sub(held.before.anonymous) as f64 / pods as f64],
+        values: |result, pods| {
+            vec![result.with_pods.anonymous.saturating_sub(result.before.anonymous) as f64 / pods as f64]
+        },
     },
-    Figure { what: "create a pod, 64 clients", unit: "/s", goal: Goal::None, of: |held, _| vec![held.filled] },
+    PodLoadMetric {
+        name: "create a pod, 64 clients",
+        unit: "/s",
+        goal: Goal::None,
+        values: |result, _| vec![result.create_rate],
+    },
 ];
 
 impl Comparison<'_> {
-    /// What is played on all of them in turns.
-    async fn side_by_side(&mut self) -> Result<()> {
+    /// Runs the benchmarks for which all candidates are up and take turns.
+    async fn run_side_by_side(&mut self) -> Result<()> {
         if ![Benchmark::Creates, Benchmark::Gets, Benchmark::Watch].iter().any(|part| self.plan.has(*part)) {
             return Ok(());
         }
         let mut contenders = Vec::new();
-        for contestant in self.contestants {
-            contenders.push(Cluster::start(contestant, self.dir).await?);
+        for candidate in self.candidates {
+            contenders.push(Cluster::start(candidate, self.dir).await?);
         }
         let turns = Turns { contenders, rounds: self.plan.rounds };
         if self.plan.has(Benchmark::Creates) {
@@ -125,88 +133,92 @@ impl Comparison<'_> {
 
     async fn creates(&mut self, turns: &Turns<Cluster>) -> Result<()> {
         for clients in self.plan.clients.clone() {
-            let what = format!("create a pod, {}", people(clients));
-            let connect = async |cluster: &Cluster| Callers::connect(cluster, clients).await;
-            let create = async |_: &Cluster, callers: Callers| {
-                load::creates(&callers, &self.space("create"), self.plan.span).await
+            let label = format!("create a pod, {}", format_clients(clients));
+            let connect = async |cluster: &Cluster| ClientPool::connect(cluster, clients).await;
+            let create = async |_: &Cluster, pool: ClientPool| {
+                load::creates(&pool, &self.new_namespace("create"), self.plan.span).await
             };
-            let runs = turns.run(connect, create).await.with_context(|| what.clone())?;
-            self.say(Row::new(what, "/s", runs.columns(Value::of), Goal::AtLeast(1.5)));
+            let runs = turns.run(connect, create).await.with_context(|| label.clone())?;
+            self.add_row(Row::new(label, "/s", runs.columns(Value::of), Goal::AtLeast(1.5)));
         }
         Ok(())
     }
 
     async fn gets(&mut self, turns: &Turns<Cluster>) -> Result<()> {
-        let (pods, count) = (self.space("get"), self.plan.read);
+        let (pods, count) = (self.new_namespace("get"), self.plan.read);
         for cluster in &turns.contenders {
             fill(cluster, &pods, count).await?;
         }
         for clients in self.plan.clients.clone() {
-            let what = format!("get a pod, {}", people(clients));
-            let connect = async |cluster: &Cluster| Callers::connect(cluster, clients).await;
-            let get = async |_: &Cluster, callers: Callers| load::gets(&callers, &pods, count, self.plan.span).await;
-            let runs = turns.run(connect, get).await.with_context(|| what.clone())?;
-            self.say(Row::new(what, "/s", runs.columns(Value::of), Goal::AtLeast(1.0)));
+            let label = format!("get a pod, {}", format_clients(clients));
+            let connect = async |cluster: &Cluster| ClientPool::connect(cluster, clients).await;
+            let get = async |_: &Cluster, pool: ClientPool| load::gets(&pool, &pods, count, self.plan.span).await;
+            let runs = turns.run(connect, get).await.with_context(|| label.clone())?;
+            self.add_row(Row::new(label, "/s", runs.columns(Value::of), Goal::AtLeast(1.0)));
         }
         Ok(())
     }
 
     async fn watch(&mut self, turns: &Turns<Cluster>) -> Result<()> {
-        let pace = self.plan.pace;
-        let what = format!("{} watchers, {} events a second, no gaps", pace.watchers, pace.per_second);
-        let watch = async |cluster: &Cluster, ()| load::watchers(cluster, &self.space("watch"), pace).await;
-        let runs = turns.run(async |_: &Cluster| Ok(()), watch).await.with_context(|| what.clone())?;
+        let watch_load = self.plan.pace;
+        let label = format!("{} watchers, {} events per second, no gaps", watch_load.watchers, watch_load.per_second);
+        let watch =
+            async |cluster: &Cluster, ()| load::watchers(cluster, &self.new_namespace("watch"), watch_load).await;
+        let runs = turns.run(async |_: &Cluster| Ok(()), watch).await.with_context(|| label.clone())?;
         let delay =
-            runs.columns(|watched: &WatchResult, cpu| Value::of(&Figures { rate: 0.0, ..watched.figures }, cpu));
+            runs.columns(|watched: &WatchResult, cpu| Value::of(&RunStats { rate: 0.0, ..watched.figures }, cpu));
         let resumed = runs.columns(|watched, _| Value::plain(watched.resumed as f64));
         let rate = runs.columns(|watched, _| Value::plain(watched.figures.rate));
-        self.say(Row::new(format!("delay, {what}"), "", delay, Goal::None));
-        self.say(Row::new(format!("events to all, {what}"), "/s", rate, Goal::None));
-        self.say(Row::new(format!("watches ended by the server, {what}"), "", resumed, Goal::None));
+        self.add_row(Row::new(format!("delay, {label}"), "", delay, Goal::None));
+        self.add_row(Row::new(format!("events delivered, {label}"), "/s", rate, Goal::None));
+        self.add_row(Row::new(format!("watches ended by the server, {label}"), "", resumed, Goal::None));
         Ok(())
     }
 
-    /// What one contestant after the other does, new and alone on the machine.
-    async fn one_by_one(&mut self, pods: usize) -> Result<()> {
-        let mut all = Vec::new();
-        for contestant in self.contestants {
-            all.push(self.held(contestant, pods).await.with_context(|| contestant.name.clone())?);
+    /// Runs the list benchmark on each candidate, freshly started and alone on the machine.
+    async fn run_isolated(&mut self, pods: usize) -> Result<()> {
+        let mut all_rows = Vec::new();
+        for candidate in self.candidates {
+            all_rows.push(self.result(candidate, pods).await.with_context(|| candidate.name.clone())?);
         }
-        for Figure { what, unit, goal, of } in HELD {
-            let named = self.contestants.iter().zip(&all);
-            let columns =
-                named.map(|(one, held)| Column::of(&one.name, of(held, pods).into_iter().map(Value::plain))).collect();
-            self.say(Row::new(format!("{what}, {pods} pods"), unit, columns, goal));
+        for PodLoadMetric { name: metric_name, unit, goal, values } in POD_LOAD_METRICS {
+            let named = self.candidates.iter().zip(&all_rows);
+            let columns = named
+                .map(|(candidate, result)| {
+                    Column::of(&candidate.name, values(result, pods).into_iter().map(Value::plain))
+                })
+                .collect();
+            self.add_row(Row::new(format!("{metric_name}, {pods} pods"), unit, columns, goal));
         }
         Ok(())
     }
 
-    async fn held(&self, contestant: &Contestant, count: usize) -> Result<PodLoadResult> {
-        let cluster = Cluster::start(contestant, self.dir).await?;
-        let pods = self.space("list");
-        tokio::time::sleep(SETTLE).await;
+    async fn result(&self, candidate: &Candidate, count: usize) -> Result<PodLoadResult> {
+        let cluster = Cluster::start(candidate, self.dir).await?;
+        let pods = self.new_namespace("list");
+        tokio::time::sleep(SETTLE_TIME).await;
         let (before, start) = (cluster.usage()?, tokio::time::Instant::now());
         fill(&cluster, &pods, count).await?;
-        let filled = count as f64 / start.elapsed().as_secs_f64();
-        tokio::time::sleep(SETTLE).await;
-        let with = cluster.usage()?;
-        cluster.forget_peaks()?;
+        let create_rate = count as f64 / start.elapsed().as_secs_f64();
+        tokio::time::sleep(SETTLE_TIME).await;
+        let with_pods = cluster.usage()?;
+        cluster.reset_peaks()?;
         let mut lists = Vec::new();
         for _ in 0..LISTS {
             let connection = cluster.connect(0).await?;
             lists.push(load::list(&connection, &pods, count).await?);
         }
-        Ok(PodLoadResult { before, with, listing: cluster.usage()?, lists, filled })
+        Ok(PodLoadResult { before, with_pods, listing: cluster.usage()?, lists, create_rate })
     }
 
-    /// A namespace that nothing was played in yet.
-    fn space(&self, what: &str) -> Pods {
-        self.spaces.set(self.spaces.get() + 1);
-        Pods::new(format!("{what}-{}", self.spaces.get()))
+    /// Returns the pods of a new, unused namespace.
+    fn new_namespace(&self, prefix: &str) -> Pods {
+        self.namespaces.set(self.namespaces.get() + 1);
+        Pods::new(format!("{prefix}-{}", self.namespaces.get()))
     }
 
-    fn say(&mut self, row: Row) {
-        let row = Row { load_average: load_average(), ours: self.ours, ..row };
+    fn add_row(&mut self, row: Row) {
+        let row = Row { load_average: load_average(), xebec_columns: self.xebec_count, ..row };
         table::print_row(&row);
         self.rows.push(row);
     }
@@ -223,7 +235,7 @@ impl Contender for Cluster {
 }
 
 async fn fill(cluster: &Cluster, pods: &Pods, count: usize) -> Result<()> {
-    let callers = Callers::connect(cluster, FILLERS).await?;
-    pods.open(callers.connection(0)).await?;
-    pods.fill(&callers, count).await
+    let pool = ClientPool::connect(cluster, FILL_CLIENTS).await?;
+    pods.create_namespace(pool.connection(0)).await?;
+    pods.fill(&pool, count).await
 }

@@ -4,76 +4,75 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::api::load::Pace;
-use crate::load::Span;
+use crate::api::load::WatchLoad;
+use crate::load::RunDuration;
 
-/// Pods that single reads go to.
-const READ: usize = 1_000;
+/// Number of pods that the get benchmark reads from.
+const GET_POD_COUNT: usize = 1_000;
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// A part of the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Benchmark {
-    /// Creates of pods
+    /// Create pods
     Creates,
-    /// Reads of single pods
+    /// Get single pods
     Gets,
-    /// Watchers of pods that are created at a steady pace
+    /// Watch pods that are created at a steady rate
     Watch,
-    /// Lists of many pods, and the memory that pods take
+    /// List many pods and measure their memory use
     Lists,
 }
 
-/// What is chosen on the command line; the default prints every figure in about ten minutes.
+/// Command-line options. The defaults run every benchmark in about ten minutes.
 #[derive(Args, Clone, Debug)]
 pub struct PlanOptions {
-    /// Longer runs, and three turns for each: about twenty minutes
+    /// Use longer runs and three rounds (about twenty minutes)
     #[arg(long)]
     pub full: bool,
-    /// Only these parts
+    /// Run only these benchmarks
     #[arg(long, value_delimiter = ',')]
     pub parts: Vec<Benchmark>,
-    /// Numbers of clients
+    /// Client counts to test
     #[arg(long, value_delimiter = ',', default_values_t = [1, 32])]
     pub clients: Vec<usize>,
-    /// Numbers of pods that are listed; without the many it takes about two minutes
+    /// Pod counts for the list benchmark; without the large count the run takes about two minutes
     #[arg(long, value_delimiter = ',', default_values_t = [10_000, 150_000])]
     pub pods: Vec<usize>,
-    /// Watchers
+    /// Number of watchers
     #[arg(long, default_value_t = 1_000)]
     pub watchers: usize,
-    /// Events that each of them gets a second
+    /// Events per second that each watcher receives
     #[arg(long, default_value_t = 100)]
     pub events_per_second: usize,
-    /// Seconds of each run, without its warm-up
+    /// Duration of each run in seconds, excluding warm-up
     #[arg(long)]
     pub seconds: Option<f64>,
-    /// Turns of each contestant
+    /// Number of rounds per candidate
     #[arg(long)]
     pub rounds: Option<usize>,
 }
 
-/// What is run.
+/// The resolved benchmark settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// Parts to run.
+    /// The benchmarks to run.
     pub parts: Vec<Benchmark>,
-    /// Numbers of clients.
+    /// Client counts to test.
     pub clients: Vec<usize>,
-    /// Numbers of pods that are listed, each in a new cluster.
+    /// Pod counts for the list benchmark; each gets a new cluster.
     pub listed: Vec<usize>,
-    /// Pods that single reads go to.
+    /// Number of pods that the get benchmark reads from.
     pub read: usize,
-    /// Watchers and events.
-    pub pace: Pace,
-    /// Of creates and reads.
-    pub span: Span,
-    /// Turns of each contestant.
+    /// The size and rate of the watch workload.
+    pub pace: WatchLoad,
+    /// Duration of the create and get runs.
+    pub span: RunDuration,
+    /// Number of rounds per candidate.
     pub rounds: usize,
 }
 
 impl PlanOptions {
-    /// What is run: what was chosen, and defaults for the rest.
+    /// Resolves the options, using defaults for those not given.
     pub fn plan(&self) -> Plan {
         let seconds = self.seconds.unwrap_or(if self.full { 5.0 } else { 2.0 });
         let events = (seconds * self.events_per_second as f64).ceil() as usize;
@@ -81,9 +80,9 @@ impl PlanOptions {
             parts: if self.parts.is_empty() { Benchmark::value_variants().to_vec() } else { self.parts.clone() },
             clients: self.clients.clone(),
             listed: self.pods.clone(),
-            read: READ,
-            pace: Pace { watchers: self.watchers, per_second: self.events_per_second, events: events.max(1) },
-            span: Span {
+            read: GET_POD_COUNT,
+            pace: WatchLoad { watchers: self.watchers, per_second: self.events_per_second, events: events.max(1) },
+            span: RunDuration {
                 warm_up: WARM_UP,
                 measured: Duration::try_from_secs_f64(seconds).unwrap_or(Duration::from_secs(1)),
             },
@@ -105,24 +104,27 @@ mod tests {
     use super::*;
 
     #[derive(clap::Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
         options: PlanOptions,
     }
 
     fn plan(line: &str) -> Plan {
-        Line::parse_from(format!("bench {line}").split_whitespace()).options.plan()
+        CommandLine::parse_from(format!("bench {line}").split_whitespace()).options.plan()
     }
 
     #[test]
-    fn every_figure_is_printed_unless_it_is_left_out() {
-        let all = plan("");
-        assert_eq!((&all.clients[..], &all.listed[..], all.rounds), (&[1, 32][..], &[10_000, 150_000][..], 1));
-        assert_eq!(all.pace, Pace { watchers: 1_000, per_second: 100, events: 200 });
-        assert!(Benchmark::value_variants().iter().all(|part| all.has(*part)));
-        let some = plan("--parts watch,lists --pods 7 --watchers 10 --events-per-second 50 --seconds 0.5 --rounds 0");
-        assert_eq!((&some.listed[..], some.rounds, some.has(Benchmark::Creates)), (&[7][..], 1, false));
-        assert_eq!(some.pace, Pace { watchers: 10, per_second: 50, events: 25 });
-        assert_eq!((plan("--full").rounds, plan("--full").listed), (3, all.listed));
+    fn all_benchmarks_run_by_default_and_options_override() {
+        let default_plan = plan("");
+        assert_eq!(
+            (&default_plan.clients[..], &default_plan.listed[..], default_plan.rounds),
+            (&[1, 32][..], &[10_000, 150_000][..], 1)
+        );
+        assert_eq!(default_plan.pace, WatchLoad { watchers: 1_000, per_second: 100, events: 200 });
+        assert!(Benchmark::value_variants().iter().all(|part| default_plan.has(*part)));
+        let custom = plan("--parts watch,lists --pods 7 --watchers 10 --events-per-second 50 --seconds 0.5 --rounds 0");
+        assert_eq!((&custom.listed[..], custom.rounds, custom.has(Benchmark::Creates)), (&[7][..], 1, false));
+        assert_eq!(custom.pace, WatchLoad { watchers: 10, per_second: 50, events: 25 });
+        assert_eq!((plan("--full").rounds, plan("--full").listed), (3, default_plan.listed));
     }
 }

@@ -1,11 +1,9 @@
-//! API servers as processes of this machine, on the same disk.
+//! Runs API servers as local processes on the same disk.
 
-mod authority;
+mod ca;
 mod cluster;
 mod kubernetes;
 mod xebec;
-
-pub use cluster::Cluster;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,75 +12,74 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ca::{Ca, CertAndKey};
+pub use cluster::Cluster;
 use rustls::ClientConfig;
 use xebec_proto::tls::{ClientIdentity, client_config};
 
+pub use crate::compat::deprecated_api_rig_aliases::*;
 use crate::rig::Process;
-use authority::{Authority, Pair};
 
-/// A server that can be started.
+/// An API server to benchmark.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Contestant {
-    /// For people.
+pub struct Candidate {
+    /// Display name.
     pub name: String,
-    /// Which, and its programs.
-    pub program: Program,
+    pub program: ServerKind,
 }
 
-/// Programs and how they are spoken to.
+/// The kind of server and its binaries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Program {
-    /// `xebec server`.
+pub enum ServerKind {
     Xebec {
-        /// Where it is.
+        /// Path of the `xebec` binary.
         path: PathBuf,
-        /// How many.
         masters: usize,
-        /// What each is told beside its place.
+        /// Extra flags for each master.
         flags: Vec<String>,
     },
-    /// kube-apiserver on one etcd.
+    /// kube-apiserver with a single etcd.
     Kubernetes {
-        /// Where kube-apiserver is.
+        /// Path of the kube-apiserver binary.
         apiserver: PathBuf,
-        /// Where etcd is.
+        /// Path of the etcd binary.
         etcd: PathBuf,
     },
 }
 
-impl Program {
-    /// So many masters with their defaults.
-    pub fn xebec(path: impl Into<PathBuf>, masters: usize) -> Program {
-        Program::Xebec { path: path.into(), masters, flags: Vec::new() }
+impl ServerKind {
+    /// Xebec masters with default flags.
+    pub fn xebec(path: impl Into<PathBuf>, masters: usize) -> ServerKind {
+        ServerKind::Xebec { path: path.into(), masters, flags: Vec::new() }
     }
 }
 
-/// Processes that serve, and what it takes to call them.
+/// The running server processes and the credentials needed to call them.
 struct Servers {
     processes: Vec<Process>,
-    /// Where clients call.
+    /// The API addresses.
     addresses: Vec<SocketAddr>,
-    /// Signs callers.
-    callers: Authority,
-    /// Signs what the servers show, in PEM.
-    serving: String,
+    /// Signs client certificates.
+    client_ca: Ca,
+    /// The CA of the serving certificates, in PEM.
+    serving_ca: String,
 }
 
 impl Servers {
-    /// Whoever has this name and is in this group.
-    fn caller(&self, name: &str, group: Option<&str>) -> Result<Arc<ClientConfig>> {
-        let Pair { certificate, key } = self.callers.sign(name, group)?;
+    /// Returns a TLS client configuration for this user and group.
+    fn client_tls(&self, name: &str, group: Option<&str>) -> Result<Arc<ClientConfig>> {
+        let CertAndKey { certificate, key } = self.client_ca.sign(name, group)?;
         let identity = ClientIdentity::from_pem(certificate.as_bytes(), key.as_bytes())?;
-        let mut config = Arc::unwrap_or_clone(client_config(self.serving.as_bytes(), Some(identity))?);
+        let mut config = Arc::unwrap_or_clone(client_config(self.serving_ca.as_bytes(), Some(identity))?);
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }
 
-    /// The same for other programs.
+    /// Returns a kubeconfig for this user and group.
     fn kubeconfig(&self, name: &str, group: Option<&str>) -> Result<String> {
-        let Pair { certificate, key } = self.callers.sign(name, group)?;
-        let [authority, certificate, key] = [&self.serving, &certificate, &key].map(|text| STANDARD.encode(text));
-        let address = self.addresses.first().context("a server")?;
+        let CertAndKey { certificate, key } = self.client_ca.sign(name, group)?;
+        let [authority, certificate, key] = [&self.serving_ca, &certificate, &key].map(|text| STANDARD.encode(text));
+        let address = self.addresses.first().context("no server is running")?;
         Ok(format!(
             "apiVersion: v1
 kind: Config

@@ -42,7 +42,7 @@ spec:
   caBundle: CERTIFICATE
   service: {namespace: harbour, name: extension}
 ---
-# Six wait in the queue outside, and each crane is to serve two.
+# The external metric `queue` is 6, and the target is 2 per pod.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata: {name: crane, namespace: harbour}

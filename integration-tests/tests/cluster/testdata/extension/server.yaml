@@ -44,7 +44,7 @@ spec:
   replicas: 1
   selector: {matchLabels: {app: extension}}
   template:
-    # A pod with another certificate is another pod.
+    # The annotation triggers a rollout when the certificate changes.
     metadata: {labels: {app: extension}, annotations: {certificate: CERTIFICATE}}
     spec:
       serviceAccountName: extension

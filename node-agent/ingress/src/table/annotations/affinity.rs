@@ -1,7 +1,8 @@
-//! `affinity: cookie` and `session-cookie-…`: a client stays with its pod.
+//! Cookie-based session affinity (`affinity: cookie` and `session-cookie-…`).
 //!
-//! The cookie names the pod by a hash of its address, so every node's proxy knows it, and after a restart too. While the pod is an endpoint,
-//! it keeps its clients, as by `affinity-mode: persistent`; nobody's session is moved to new pods.
+//! The cookie identifies the pod by a hash of its address, so it works with the proxy on every node and across
+//! restarts. A pod keeps its clients as long as it is an endpoint, as with `affinity-mode: persistent`; sessions are
+//! never rebalanced to new pods.
 
 use std::net::SocketAddr;
 
@@ -13,7 +14,7 @@ use xebec_proto::token::hex;
 use super::canary::cookie;
 use crate::table::values::{ValueError, boolean};
 
-/// How pods are remembered.
+/// Session affinity settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Affinity {
     is_enabled: bool,
@@ -22,11 +23,12 @@ pub struct Affinity {
     domain: Option<String>,
     same_site: Option<&'static str>,
     max_age: Option<u64>,
-    /// Absent: if the client speaks TLS.
+    /// Whether the cookie is `Secure`. If unset, it is when the client uses TLS.
     is_secure: Option<bool>,
     changes_on_failure: bool,
-    /// Said by a canary: who is served by which version is left to chance each time.
-    pub(in crate::table) forgets_versions: bool,
+    /// Set on a canary by `affinity-canary-behavior: legacy`: affinity does not affect the choice between primary and
+    /// canary.
+    pub(in crate::table) is_legacy_canary: bool,
 }
 
 impl Default for Affinity {
@@ -40,7 +42,7 @@ impl Default for Affinity {
             max_age: None,
             is_secure: None,
             changes_on_failure: false,
-            forgets_versions: false,
+            is_legacy_canary: false,
         }
     }
 }
@@ -49,20 +51,20 @@ impl Affinity {
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), ValueError> {
         match name {
             "affinity" if value == "cookie" => self.is_enabled = true,
-            "affinity" => return Err(ValueError::Value("cookie")),
+            "affinity" => return Err(ValueError::Expected("cookie")),
             "affinity-mode" if ["balanced", "persistent"].contains(&value) => {}
-            "affinity-mode" => return Err(ValueError::Value("balanced or persistent")),
-            "affinity-canary-behavior" => self.forgets_versions = value == "legacy",
-            "session-cookie-name" => self.name = part(value)?,
-            "session-cookie-path" => self.path = Some(part(value)?),
-            "session-cookie-domain" => self.domain = Some(part(value)?),
+            "affinity-mode" => return Err(ValueError::Expected("balanced or persistent")),
+            "affinity-canary-behavior" => self.is_legacy_canary = value == "legacy",
+            "session-cookie-name" => self.name = cookie_token(value)?,
+            "session-cookie-path" => self.path = Some(cookie_token(value)?),
+            "session-cookie-domain" => self.domain = Some(cookie_token(value)?),
             "session-cookie-samesite" => {
                 let known = ["None", "Lax", "Strict"].into_iter().find(|known| known.eq_ignore_ascii_case(value));
-                self.same_site = Some(known.ok_or(ValueError::Value("None, Lax or Strict"))?);
+                self.same_site = Some(known.ok_or(ValueError::Expected("None, Lax or Strict"))?);
             }
-            // All browsers know the age, which says the same as the time of its end.
+            // All browsers support `Max-Age`, which is equivalent to `Expires`.
             "session-cookie-max-age" | "session-cookie-expires" => {
-                self.max_age = Some(value.parse().map_err(|_| ValueError::Value("a number of seconds"))?);
+                self.max_age = Some(value.parse().map_err(|_| ValueError::Expected("a number of seconds"))?);
             }
             "session-cookie-secure" => self.is_secure = Some(boolean(value)?),
             "session-cookie-change-on-failure" => self.changes_on_failure = boolean(value)?,
@@ -71,46 +73,47 @@ impl Affinity {
         Ok(())
     }
 
-    /// The pod that a client has, if it is among these.
+    /// Returns the pod named by the request's cookie, if it is in `endpoints`.
     pub fn find(&self, request: &Parts, endpoints: &[SocketAddr]) -> Option<SocketAddr> {
-        let named = cookie(request, &self.name).filter(|_| self.is_enabled)?;
-        endpoints.iter().copied().find(|endpoint| mark(*endpoint).as_bytes() == named)
+        let cookie_value = cookie(request, &self.name).filter(|_| self.is_enabled)?;
+        endpoints.iter().copied().find(|endpoint| pod_id(*endpoint).as_bytes() == cookie_value)
     }
 
-    /// What a client that had this pod, or none, is told when another has answered. The cookie is for the rule's path.
-    pub fn remember(
+    /// Returns the `Set-Cookie` value, if one is needed, after `pod` responded to a client pinned to `pinned`. The
+    /// cookie's path defaults to the rule's path.
+    pub fn set_cookie(
         &self,
-        had: Option<SocketAddr>,
+        pinned: Option<SocketAddr>,
         pod: SocketAddr,
         path: &str,
         is_secure: bool,
     ) -> Option<HeaderValue> {
-        let is_new = had.is_none_or(|had| had != pod && self.changes_on_failure);
+        let is_new = pinned.is_none_or(|pinned| pinned != pod && self.changes_on_failure);
         if !self.is_enabled || !is_new {
             return None;
         }
         let path = self.path.as_deref().unwrap_or(path);
-        let mut cookie = format!("{}={}; Path={path}; HttpOnly", self.name, mark(pod));
-        let more = [
+        let mut cookie = format!("{}={}; Path={path}; HttpOnly", self.name, pod_id(pod));
+        let extra = [
             self.domain.as_ref().map(|domain| format!("; Domain={domain}")),
             self.max_age.map(|age| format!("; Max-Age={age}")),
             self.same_site.map(|same_site| format!("; SameSite={same_site}")),
             self.is_secure.unwrap_or(is_secure).then(|| "; Secure".to_owned()),
         ];
-        cookie.extend(more.into_iter().flatten());
+        cookie.extend(extra.into_iter().flatten());
         HeaderValue::try_from(cookie).ok()
     }
 }
 
-/// By this a cookie names a pod.
-fn mark(pod: SocketAddr) -> String {
+/// Returns the cookie value that identifies a pod.
+fn pod_id(pod: SocketAddr) -> String {
     hex(&Sha256::digest(pod.to_string())[..8])
 }
 
-/// A text that may stand in a cookie.
-fn part(value: &str) -> Result<String, ValueError> {
-    let is_part = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic() && !b";,=\"".contains(&byte));
-    is_part.then(|| value.to_owned()).ok_or(ValueError::Value("a text without spaces, commas and semicolons"))
+/// Validates a cookie name or attribute value.
+fn cookie_token(value: &str) -> Result<String, ValueError> {
+    let is_valid = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic() && !b";,=\"".contains(&byte));
+    is_valid.then(|| value.to_owned()).ok_or(ValueError::Expected("a string without spaces, commas or semicolons"))
 }
 
 #[cfg(test)]
@@ -126,45 +129,45 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_known_by_its_cookie() {
+    fn cookie_selects_the_pod() {
         let pods: [SocketAddr; 2] = [([10, 0, 0, 1], 80).into(), ([10, 0, 0, 2], 80).into()];
         let affinity = affinity(&[("affinity", "cookie"), ("session-cookie-name", "route")]);
-        let told = affinity.remember(None, pods[1], "/", false).unwrap();
-        let told = told.to_str().unwrap().split_once(';').unwrap().0.to_owned();
-        let (request, ()) = Request::get("/").header("cookie", format!("a=b; {told}")).body(()).unwrap().into_parts();
+        let cookie = affinity.set_cookie(None, pods[1], "/", false).unwrap();
+        let cookie = cookie.to_str().unwrap().split_once(';').unwrap().0.to_owned();
+        let (request, ()) = Request::get("/").header("cookie", format!("a=b; {cookie}")).body(()).unwrap().into_parts();
         assert_eq!(affinity.find(&request, &pods), Some(pods[1]));
         assert_eq!(affinity.find(&request, &pods[..1]), None);
         assert_eq!(Affinity { is_enabled: false, ..affinity }.find(&request, &pods), None);
     }
 
     #[test]
-    fn the_cookie_is_as_the_annotations_say() {
+    fn cookie_attributes_follow_the_annotations() {
         let pod: SocketAddr = ([10, 0, 0, 1], 80).into();
-        let told = |more: &[(&str, &str)], is_secure: bool| {
-            let affinity = affinity(&[&[("affinity", "cookie")][..], more].concat());
-            let cookie = affinity.remember(None, pod, "/shop", is_secure).unwrap();
+        let attributes = |extra: &[(&str, &str)], is_secure: bool| {
+            let affinity = affinity(&[&[("affinity", "cookie")][..], extra].concat());
+            let cookie = affinity.set_cookie(None, pod, "/shop", is_secure).unwrap();
             cookie.to_str().unwrap().split_once("; ").unwrap().1.to_owned()
         };
-        assert_eq!(told(&[], false), "Path=/shop; HttpOnly");
-        assert_eq!(told(&[], true), "Path=/shop; HttpOnly; Secure");
-        let more = [
+        assert_eq!(attributes(&[], false), "Path=/shop; HttpOnly");
+        assert_eq!(attributes(&[], true), "Path=/shop; HttpOnly; Secure");
+        let extra = [
             ("session-cookie-path", "/"),
             ("session-cookie-domain", "a.example"),
             ("session-cookie-max-age", "60"),
             ("session-cookie-samesite", "none"),
             ("session-cookie-secure", "true"),
         ];
-        assert_eq!(told(&more, false), "Path=/; HttpOnly; Domain=a.example; Max-Age=60; SameSite=None; Secure");
+        assert_eq!(attributes(&extra, false), "Path=/; HttpOnly; Domain=a.example; Max-Age=60; SameSite=None; Secure");
     }
 
     #[test]
-    fn only_who_has_no_pod_is_told() {
+    fn cookie_is_set_only_for_unpinned_clients_or_on_failure() {
         let [pod, other]: [SocketAddr; 2] = [([10, 0, 0, 1], 80).into(), ([10, 0, 0, 2], 80).into()];
-        let is_told = |affinity: &Affinity, had| affinity.remember(had, pod, "/", false).is_some();
-        let usual = affinity(&[("affinity", "cookie")]);
-        assert_eq!([None, Some(pod), Some(other)].map(|had| is_told(&usual, had)), [true, false, false]);
+        let sets_cookie = |affinity: &Affinity, pinned| affinity.set_cookie(pinned, pod, "/", false).is_some();
+        let default = affinity(&[("affinity", "cookie")]);
+        assert_eq!([None, Some(pod), Some(other)].map(|pinned| sets_cookie(&default, pinned)), [true, false, false]);
         let changing = affinity(&[("affinity", "cookie"), ("session-cookie-change-on-failure", "true")]);
-        assert!(is_told(&changing, Some(other)));
-        assert!(!is_told(&Affinity::default(), None));
+        assert!(sets_cookie(&changing, Some(other)));
+        assert!(!sets_cookie(&Affinity::default(), None));
     }
 }

@@ -1,17 +1,16 @@
-//! `enable-cors` and `cors-…`: which other sites' pages may ask.
+//! The CORS annotations `enable-cors` and `cors-…`.
 
-use xebec_api::gateway::spec::Cors;
+use xebec_gateway::spec::Cors;
 
 use crate::table::filters::CorsPolicy;
 use crate::table::values::{ValueError, boolean};
 
-/// What browsers are told where the Ingress does not say it.
-const METHODS: &str = "GET, PUT, POST, DELETE, PATCH, OPTIONS";
-const HEADERS: &str =
+/// Defaults for annotations that are not set.
+const DEFAULT_METHODS: &str = "GET, PUT, POST, DELETE, PATCH, OPTIONS";
+const DEFAULT_HEADERS: &str =
     "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
-const MAX_AGE: u32 = 1_728_000;
+const DEFAULT_MAX_AGE: u32 = 1_728_000;
 
-/// All of them.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::table) struct CorsOptions {
     is_enabled: bool,
@@ -23,10 +22,10 @@ impl Default for CorsOptions {
         let cors = Cors {
             allow_origins: vec!["*".to_owned()],
             allow_credentials: true,
-            allow_methods: list(METHODS),
-            allow_headers: list(HEADERS),
+            allow_methods: list(DEFAULT_METHODS),
+            allow_headers: list(DEFAULT_HEADERS),
             expose_headers: Vec::new(),
-            max_age: MAX_AGE,
+            max_age: DEFAULT_MAX_AGE,
         };
         CorsOptions { is_enabled: false, cors }
     }
@@ -38,11 +37,12 @@ impl CorsOptions {
         match name {
             "enable-cors" => self.is_enabled = boolean(value)?,
             "cors-allow-origin" => {
-                let (good, bad): (Vec<String>, Vec<String>) = list(value).into_iter().partition(|one| is_origin(one));
-                cors.allow_origins = good;
-                if !bad.is_empty() {
-                    return Err(ValueError::Value(
-                        "*, or sites such as https://*.shop.example, with commas between them",
+                let (valid, invalid): (Vec<String>, Vec<String>) =
+                    list(value).into_iter().partition(|entry| is_origin(entry));
+                cors.allow_origins = valid;
+                if !invalid.is_empty() {
+                    return Err(ValueError::Expected(
+                        "* or a comma-separated list of origins such as https://*.shop.example",
                     ));
                 }
             }
@@ -50,23 +50,23 @@ impl CorsOptions {
             "cors-allow-headers" => cors.allow_headers = list(value),
             "cors-expose-headers" => cors.expose_headers = list(value),
             "cors-allow-credentials" => cors.allow_credentials = boolean(value)?,
-            "cors-max-age" => cors.max_age = value.parse().map_err(|_| ValueError::Value("a number of seconds"))?,
+            "cors-max-age" => cors.max_age = value.parse().map_err(|_| ValueError::Expected("a number of seconds"))?,
             _ => return Err(ValueError::Unknown),
         }
         Ok(())
     }
 
-    /// What is allowed, if anything is.
+    /// Returns the CORS policy, if CORS is enabled.
     pub(super) fn policy(&self) -> Option<CorsPolicy> {
         let mut cors = self.is_enabled.then(|| self.cors.clone())?;
-        // ingress-nginx answers with the sign for all, with which browsers send no credentials.
+        // In this case ingress-nginx responds with the origin `*`, for which browsers send no credentials.
         cors.allow_credentials &= !cors.allow_origins.iter().any(|origin| origin == "*");
         Some(CorsPolicy { cors, is_by_label: true })
     }
 }
 
 fn list(value: &str) -> Vec<String> {
-    value.split(',').map(str::trim).filter(|one| !one.is_empty()).map(str::to_owned).collect()
+    value.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
 }
 
 fn is_origin(text: &str) -> bool {
@@ -85,19 +85,22 @@ mod tests {
     }
 
     #[test]
-    fn sites_may_ask_once_cors_is_enabled() {
+    fn cors_policy_applies_only_when_enabled() {
         assert_eq!(policy(&[("cors-allow-origin", "https://a.example")]), None);
-        let all = policy(&[("enable-cors", "true")]).unwrap();
-        assert_eq!((all.allow_origins, all.allow_credentials, all.max_age), (vec!["*".to_owned()], false, MAX_AGE));
-        assert_eq!(all.allow_methods, ["GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS"]);
-        let some =
+        let any_origin = policy(&[("enable-cors", "true")]).unwrap();
+        assert_eq!(
+            (any_origin.allow_origins, any_origin.allow_credentials, any_origin.max_age),
+            (vec!["*".to_owned()], false, DEFAULT_MAX_AGE)
+        );
+        assert_eq!(any_origin.allow_methods, ["GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS"]);
+        let listed_origins =
             policy(&[("enable-cors", "true"), ("cors-allow-origin", "https://a.example, http://*.b.example:8080")]);
-        let some = some.unwrap();
-        assert_eq!((some.allow_origins.len(), some.allow_credentials), (2, true));
+        let listed_origins = listed_origins.unwrap();
+        assert_eq!((listed_origins.allow_origins.len(), listed_origins.allow_credentials), (2, true));
     }
 
     #[test]
-    fn a_site_that_cannot_be_read_does_not_open_to_all() {
+    fn invalid_origin_does_not_fall_back_to_the_wildcard() {
         let mut options = CorsOptions::default();
         assert!(options.set("cors-allow-origin", "a.example").is_err());
         assert_eq!(options.cors.allow_origins, [""; 0]);

@@ -1,4 +1,5 @@
-//! `limit-rps`, `limit-rpm`, `limit-connections` and what belongs to them: limits for each client address, which each proxy applies itself.
+//! `limit-rps`, `limit-rpm`, `limit-connections` and related annotations. Limits apply per client address, and each
+//! proxy enforces them separately.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -10,18 +11,17 @@ use crate::table::values::{ValueError, ranges};
 /// As in ingress-nginx.
 const BURST_MULTIPLIER: u32 = 5;
 
-/// All of them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct RateLimits {
     per_second: Option<u32>,
     per_minute: Option<u32>,
     burst_multiplier: Option<u32>,
-    /// Requests in progress.
+    /// Maximum number of requests in flight.
     pub(crate) connections: Option<usize>,
     exempt: Vec<IpNetwork>,
 }
 
-/// One request for each interval, and so many more at once.
+/// One request per `interval`, with bursts of up to `burst` additional requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rate {
     pub(crate) interval: Duration,
@@ -30,10 +30,10 @@ pub(crate) struct Rate {
 
 impl RateLimits {
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), ValueError> {
-        // Zero is no limit.
+        // Zero means unlimited.
         let number = || match value.parse::<u32>() {
             Ok(number) => Ok(Some(number).filter(|number| *number > 0)),
-            Err(_) => Err(ValueError::Value("a number")),
+            Err(_) => Err(ValueError::Expected("a number")),
         };
         match name {
             "limit-rps" => self.per_second = number()?,

@@ -1,11 +1,11 @@
-//! `permanent-redirect`, `temporal-redirect` and `app-root`: where clients are sent instead of to a pod.
+//! The redirect annotations `permanent-redirect`, `temporal-redirect` and `app-root`.
 
 use http::StatusCode;
 
 use crate::table::template::{RequestUrl, Template};
 use crate::table::values::ValueError;
 
-/// Where all are sent, and who asks for the root.
+/// Redirects for all requests, and for requests to the root path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirects {
     permanent: Option<Template>,
@@ -28,7 +28,7 @@ impl Default for Redirects {
 }
 
 impl Redirects {
-    /// All are sent to this host with what they ask for, for good.
+    /// Permanently redirects all requests to `host`, keeping path and query.
     pub(in crate::table) fn to_host(host: &str) -> Redirects {
         let permanent = Template::parse(&format!("$scheme://{host}$request_uri"));
         Redirects { permanent, permanent_code: StatusCode::PERMANENT_REDIRECT, ..Redirects::default() }
@@ -41,30 +41,31 @@ impl Redirects {
             "temporal-redirect" => self.temporal = Some(url(value)?),
             "temporal-redirect-code" => self.temporal_code = code(value)?,
             "app-root" if value.starts_with('/') => self.app_root = Some(value.to_owned()),
-            "app-root" => return Err(ValueError::Value("a path")),
+            "app-root" => return Err(ValueError::Expected("a path")),
             _ => return Err(ValueError::Unknown),
         }
         Ok(())
     }
 
-    /// Where this request is sent, if anywhere. `path` is the one that rules see.
+    /// Returns the status and location if this request is redirected. `path` is the normalized path.
     pub fn find(&self, requested: RequestUrl<'_>, path: &[u8]) -> Option<(StatusCode, String)> {
         if let Some(root) = self.app_root.as_ref().filter(|_| path == b"/") {
             return Some((StatusCode::FOUND, format!("{}://{}{root}", requested.scheme(), requested.authority)));
         }
-        let temporal = self.temporal.as_ref().map(|place| (self.temporal_code, place));
-        let (code, place) = temporal.or_else(|| Some((self.permanent_code, self.permanent.as_ref()?)))?;
-        Some((code, place.fill(requested)))
+        let temporal = self.temporal.as_ref().map(|location| (self.temporal_code, location));
+        let (code, location) = temporal.or_else(|| Some((self.permanent_code, self.permanent.as_ref()?)))?;
+        Some((code, location.fill(requested)))
     }
 }
 
 fn url(value: &str) -> Result<Template, ValueError> {
-    Template::parse_url(value).ok_or(ValueError::Value("an address such as https://shop.example$request_uri"))
+    Template::parse_url(value).ok_or(ValueError::Expected("a URL such as https://shop.example$request_uri"))
 }
 
 fn code(value: &str) -> Result<StatusCode, ValueError> {
     let code = value.parse().ok().and_then(|code| StatusCode::from_u16(code).ok());
-    code.filter(|code| (300..=308).contains(&code.as_u16())).ok_or(ValueError::Value("a status from 300 to 308"))
+    code.filter(|code| (300..=308).contains(&code.as_u16()))
+        .ok_or(ValueError::Expected("a status code from 300 to 308"))
 }
 
 #[cfg(test)]
@@ -80,12 +81,12 @@ mod tests {
         let (authority, uri) = (Authority::from_static("a.example"), path.parse::<Uri>().unwrap());
         let requested = RequestUrl { is_secure: false, authority: &authority, uri: &uri };
         let found = redirects.find(requested, uri.path().as_bytes());
-        let found = found.as_ref().map(|(code, place)| (code.as_u16(), place.as_str()));
+        let found = found.as_ref().map(|(code, location)| (code.as_u16(), location.as_str()));
         assert_eq!(found, expected, "{annotations:?} {path}");
     }
 
     #[test]
-    fn clients_are_sent_where_the_annotations_say() {
+    fn redirects_follow_the_annotations() {
         let permanent = ("permanent-redirect", "https://b.example");
         check(&[], "/", None);
         check(&[permanent], "/x", Some((301, "https://b.example")));
@@ -100,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_redirect_is_refused() {
+    fn invalid_redirect_values_are_rejected() {
         for (name, value) in [
             ("permanent-redirect", "b.example"),
             ("temporal-redirect", "https://b.example$remote_addr"),
@@ -108,7 +109,7 @@ mod tests {
             ("permanent-redirect-code", "many"),
             ("app-root", "app"),
         ] {
-            assert!(matches!(Redirects::default().set(name, value), Err(ValueError::Value(_))), "{name}: {value}");
+            assert!(matches!(Redirects::default().set(name, value), Err(ValueError::Expected(_))), "{name}: {value}");
         }
     }
 }

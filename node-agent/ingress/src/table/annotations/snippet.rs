@@ -1,7 +1,7 @@
-//! Decides whether a piece of nginx configuration can be ignored without exposing anything. It can only if every directive in it is known
-//! to be harmless: there are too many ways to hide a path for a list of the harmful ones.
+//! Decides whether an nginx configuration snippet can be ignored without exposing anything. Every directive must be on
+//! an allowlist, because there are too many ways to hide a path for a denylist.
 
-/// Directives that neither refuse a request nor change where it goes. A name that ends with `*` is a prefix.
+/// Directives that neither reject nor reroute a request. A name that ends with `*` is a prefix.
 const HARMLESS: [&str; 39] = [
     "access_log",
     "add_header",
@@ -55,7 +55,7 @@ const HARMLESS_HEADERS: [&str; 8] = [
     "x-request-id",
 ];
 
-/// The first directive that is not known to be harmless, or a description of the text if it cannot be parsed.
+/// Returns the first directive that is not known to be harmless, or a description of the syntax error.
 pub(super) fn first_unknown(snippet: &str) -> Option<String> {
     let Some(directives) = directives(snippet) else { return Some("an unterminated string".to_owned()) };
     directives.into_iter().find(|words| !is_harmless(words))?.into_iter().next()
@@ -64,9 +64,9 @@ pub(super) fn first_unknown(snippet: &str) -> Option<String> {
 fn is_harmless(words: &[String]) -> bool {
     match words {
         [] => true,
-        // Its body is checked like the rest.
+        // The directives in its body are checked separately.
         [name, ..] if name == "if" => true,
-        // ingress-nginx chooses the backend by variables of these names.
+        // ingress-nginx selects the backend through variables with these names.
         [name, variable, ..] if name == "set" => !is_listed(&["$proxy_*", "$service_*", "$auth*"], variable),
         [name, header, ..] if name == "proxy_set_header" || name == "grpc_set_header" => {
             is_listed(&HARMLESS_HEADERS, &header.to_ascii_lowercase())
@@ -79,14 +79,14 @@ fn is_listed(list: &[&str], name: &str) -> bool {
     list.iter().any(|entry| entry.strip_suffix('*').map_or(*entry == name, |prefix| name.starts_with(prefix)))
 }
 
-/// The words of each directive, those inside blocks included, split as nginx splits them.
+/// Splits a snippet into the words of each directive as nginx does, including directives inside blocks.
 fn directives(snippet: &str) -> Option<Vec<Vec<String>>> {
-    let (mut all, mut words, mut rest) = (Vec::new(), Vec::new(), snippet.trim_start());
+    let (mut parsed, mut words, mut rest) = (Vec::new(), Vec::new(), snippet.trim_start());
     while let Some(first) = rest.chars().next() {
         let length = match first {
             '#' => rest.find('\n').unwrap_or(rest.len()),
             ';' | '{' | '}' => {
-                all.push(std::mem::take(&mut words));
+                parsed.push(std::mem::take(&mut words));
                 1
             }
             '"' | '\'' => {
@@ -103,8 +103,8 @@ fn directives(snippet: &str) -> Option<Vec<Vec<String>>> {
         };
         rest = rest[length..].trim_start();
     }
-    all.push(words);
-    Some(all)
+    parsed.push(words);
+    Some(parsed)
 }
 
 /// The offset of the first unescaped character for which `ends(previous, character)` holds.

@@ -1,29 +1,30 @@
-//! What requests for the rules of a route are like. It is read once, when the route is heard: patterns take a while to compile.
+//! Compiles the matches of a route's rules. This is done once, when the route is received, because regular expressions
+//! are slow to compile.
 
 use std::sync::Arc;
 
-use xebec_api::gateway::RouteKind;
-use xebec_api::gateway::rule::pattern;
-use xebec_api::gateway::spec::{Match, PathMatch, Rule};
+use xebec_gateway::RouteKind;
+use xebec_gateway::rule::pattern;
+use xebec_gateway::spec::{Match, PathMatch, RouteRule};
 
 use crate::table::conditions::Conditions;
 use crate::table::paths::PathRule;
 
-/// One way in which requests come to a rule.
+/// One compiled match of a rule.
 #[derive(Debug)]
 pub(super) struct RouteMatch {
     pub(super) path: PathRule,
     pub(super) conditions: Arc<Conditions>,
 }
 
-/// All of a rule. A match that cannot be read fits every request that it might be meant for: its rule is refused and answers with an
-/// error, whereas another rule might let those requests in.
-pub(super) fn of(rule: &Rule, kind: RouteKind) -> Vec<RouteMatch> {
+/// Compiles all matches of a rule. An invalid match covers every request that it might be meant for: its rule is
+/// rejected and returns an error, whereas another rule might admit those requests.
+pub(super) fn compile(rule: &RouteRule, kind: RouteKind) -> Vec<RouteMatch> {
     let any = [Match::default()];
     let matches = if rule.matches.is_empty() { &any[..] } else { &rule.matches };
-    let route_match = |one: &Match| {
-        let conditions = Conditions::new(one, kind == RouteKind::Grpc)?;
-        Some(RouteMatch { path: path(&one.path), conditions: Arc::new(conditions) })
+    let route_match = |spec: &Match| {
+        let conditions = Conditions::new(spec, kind == RouteKind::Grpc)?;
+        Some(RouteMatch { path: path(&spec.path), conditions: Arc::new(conditions) })
     };
     matches.iter().filter_map(route_match).collect()
 }

@@ -1,24 +1,24 @@
-//! Looking into a pod: ephemeral containers, and containers that see one another's processes.
+//! Scenarios for ephemeral containers and shared PID namespaces.
 
 use serde_json::{Value, json};
 
-use super::{Story, status};
-use crate::pod::processes::{ProcessNamespace, namespace};
+use super::{Scenario, status};
+use crate::pod::pid_namespace::{ProcessNamespace, namespace};
 
-impl Story {
+impl Scenario {
     fn add_ephemeral(&mut self, container: Value) {
         let spec = self.desired.pod.spec.as_mut().unwrap();
         spec.ephemeral_containers.get_or_insert_default().push(serde_json::from_value(container).unwrap());
     }
 
-    /// Whether each ephemeral container is ready, and its state.
+    /// Returns the readiness and state of each ephemeral container.
     fn ephemeral(&self) -> Vec<Value> {
         let status = status(&self.desired, &self.observed, None, [10, 0, 0, 1].into(), self.now);
         let statuses = status.ephemeral_container_statuses.unwrap_or_default();
         statuses.iter().map(|status| json!([status.ready, status.state])).collect()
     }
 
-    fn sees(&self, container: &str) -> Option<ProcessNamespace> {
+    fn pid_namespace(&self, container: &str) -> Option<ProcessNamespace> {
         namespace(self.desired.spec(), &self.observed, container)
     }
 }
@@ -26,76 +26,81 @@ impl Story {
 const READY: &str = "[PodReadyToStartContainers Initialized Ready ContainersReady]";
 
 #[test]
-fn an_ephemeral_container_runs_once_and_nothing_waits_for_it() {
-    let mut story = Story::new(json!({"containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.add_ephemeral(json!({"name": "look"}));
-    assert_eq!(story.ephemeral(), [json!([false, {"waiting": {"reason": "ContainerCreating"}}])]);
-    assert_eq!(story.status(), format!("Running a=Running/0 {READY}"));
-    assert_eq!(story.check(&["start look 0"]), None);
-    let started = story.now.time();
-    assert_eq!(story.ephemeral(), [json!([false, {"running": {"startedAt": started}}])]);
-    story.exit("look", 1);
-    assert_eq!(story.check(&[]), None, "it is not started again");
-    assert_eq!(story.ephemeral()[0][1]["terminated"]["exitCode"], 1);
-    assert_eq!(story.status(), format!("Running a=Running/0 {READY}"));
+fn ephemeral_container_runs_once_and_does_not_affect_readiness() {
+    let mut scenario = Scenario::new(json!({"containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.add_ephemeral(json!({"name": "look"}));
+    assert_eq!(scenario.ephemeral(), [json!([false, {"waiting": {"reason": "ContainerCreating"}}])]);
+    assert_eq!(scenario.status(), format!("Running a=Running/0 {READY}"));
+    assert_eq!(scenario.check(&["start look 0"]), None);
+    let started = scenario.now.time();
+    assert_eq!(scenario.ephemeral(), [json!([false, {"running": {"startedAt": started}}])]);
+    scenario.exit("look", 1);
+    assert_eq!(scenario.check(&[]), None, "an ephemeral container is not restarted");
+    assert_eq!(scenario.ephemeral()[0][1]["terminated"]["exitCode"], 1);
+    assert_eq!(scenario.status(), format!("Running a=Running/0 {READY}"));
 }
 
 #[test]
-fn an_ephemeral_container_looks_at_an_init_container_and_ends_with_its_pod() {
-    let mut story =
-        Story::new(json!({"restartPolicy": "Never", "initContainers": [{"name": "i"}], "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start i 0"]);
-    story.add_ephemeral(json!({"name": "look"}));
-    story.check(&["start look 0"]);
-    story.exit("i", 0);
-    story.check(&["start a 0"]);
-    story.exit("a", 0);
-    assert_eq!(story.check(&["term look: finished"]), Some(30));
-    assert!(story.status().starts_with("Succeeded"), "{}", story.status());
-    story.exit("look", 143);
-    story.check(&["release"]);
+fn ephemeral_container_runs_during_init_and_stops_with_its_pod() {
+    let mut scenario = Scenario::new(
+        json!({"restartPolicy": "Never", "initContainers": [{"name": "i"}], "containers": [{"name": "a"}]}),
+    );
+    scenario.check(&["volumes", "sandbox", "start i 0"]);
+    scenario.add_ephemeral(json!({"name": "look"}));
+    scenario.check(&["start look 0"]);
+    scenario.exit("i", 0);
+    scenario.check(&["start a 0"]);
+    scenario.exit("a", 0);
+    assert_eq!(scenario.check(&["term look: finished"]), Some(30));
+    assert!(scenario.status().starts_with("Succeeded"), "{}", scenario.status());
+    scenario.exit("look", 143);
+    scenario.check(&["release"]);
 }
 
 #[test]
-fn an_ephemeral_container_waits_for_the_processes_it_is_to_see() {
-    let mut story = Story::new(json!({"containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.exit("a", 1);
-    story.check(&["start a 1"]);
-    story.exit("a", 1);
-    story.add_ephemeral(json!({"name": "look", "targetContainerName": "a"}));
-    assert_eq!(story.check(&[]), Some(10));
-    assert_eq!(story.ephemeral()[0][1]["waiting"]["message"], "waiting for container \"a\" to run");
-    story.wait(10);
-    story.check(&["start a 2", "start look 0"]);
-    assert_eq!(story.sees("look"), Some(ProcessNamespace::Joined { id: "a/2".into(), pid: 7 }));
-    assert_eq!(story.sees("a"), Some(ProcessNamespace::Own));
+fn ephemeral_container_waits_for_its_target() {
+    let mut scenario = Scenario::new(json!({"containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.exit("a", 1);
+    scenario.check(&["start a 1"]);
+    scenario.exit("a", 1);
+    scenario.add_ephemeral(json!({"name": "look", "targetContainerName": "a"}));
+    assert_eq!(scenario.check(&[]), Some(10));
+    assert_eq!(scenario.ephemeral()[0][1]["waiting"]["message"], "waiting for container \"a\" to run");
+    scenario.wait(10);
+    scenario.check(&["start a 2", "start look 0"]);
+    assert_eq!(scenario.pid_namespace("look"), Some(ProcessNamespace::Joined { id: "a/2".into(), pid: 7 }));
+    assert_eq!(scenario.pid_namespace("a"), Some(ProcessNamespace::Own));
 }
 
 #[test]
-fn shared_processes_have_an_init_that_runs_before_all_others() {
-    let mut story = Story::new(
+fn shared_pid_namespace_has_an_init_that_starts_first() {
+    let mut scenario = Scenario::new(
         json!({"shareProcessNamespace": true, "initContainers": [{"name": "i"}], "containers": [{"name": "a"}]}),
     );
-    assert_eq!(story.sees("a"), None);
-    story.check(&["volumes", "sandbox", "start (init) 0", "start i 0"]);
-    assert_eq!(story.sees("i"), Some(ProcessNamespace::Joined { id: "(init)/0".into(), pid: 7 }));
-    story.exit("i", 0);
-    story.check(&["start a 0"]);
-    assert_eq!(story.status(), format!("Running i=Completed/0 a=Running/0 {READY}"), "the init is not shown");
-    story.exit("(init)", 137);
-    story.exit("a", 137);
-    story.check(&["start (init) 1", "start a 1"]);
-    story.delete(30);
-    story.check(&["term a: deleted"]);
-    story.exit("a", 143);
-    story.check(&["release", "report terminated"]);
+    assert_eq!(scenario.pid_namespace("a"), None);
+    scenario.check(&["volumes", "sandbox", "start (init) 0", "start i 0"]);
+    assert_eq!(scenario.pid_namespace("i"), Some(ProcessNamespace::Joined { id: "(init)/0".into(), pid: 7 }));
+    scenario.exit("i", 0);
+    scenario.check(&["start a 0"]);
+    assert_eq!(
+        scenario.status(),
+        format!("Running i=Completed/0 a=Running/0 {READY}"),
+        "the init is hidden from the status"
+    );
+    scenario.exit("(init)", 137);
+    scenario.exit("a", 137);
+    scenario.check(&["start (init) 1", "start a 1"]);
+    scenario.delete(30);
+    scenario.check(&["term a: deleted"]);
+    scenario.exit("a", 143);
+    scenario.check(&["release", "report terminated"]);
 }
 
 #[test]
-fn a_pod_that_sees_the_nodes_processes_needs_no_init() {
-    let mut story = Story::new(json!({"hostPID": true, "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    assert_eq!(story.sees("a"), Some(ProcessNamespace::Node));
+fn host_pid_pod_needs_no_init() {
+    let mut scenario = Scenario::new(json!({"hostPID": true, "containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    assert_eq!(scenario.pid_namespace("a"), Some(ProcessNamespace::Node));
 }

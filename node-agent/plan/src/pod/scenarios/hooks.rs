@@ -1,121 +1,121 @@
-//! Stories of containers with hooks: who waits for them, and for how long.
+//! Scenarios for lifecycle hooks: what waits for them, and for how long.
 
 use serde_json::json;
 
 use super::*;
 
-fn proxied() -> Story {
+fn pod_with_proxy() -> Scenario {
     let hook = json!({"postStart": {"exec": {"command": ["wait-until-it-serves"]}}});
     let proxy = json!({"name": "proxy", "image": "far", "lifecycle": hook});
-    Story::new(json!({"containers": [proxy, {"name": "app"}]}))
+    Scenario::new(json!({"containers": [proxy, {"name": "app"}]}))
 }
 
-fn hooked(instance: &str, well: bool) -> ContainerEvent {
-    ContainerEvent::PostStartDone(instance.to_owned(), well)
-}
-
-#[test]
-fn a_container_starts_when_the_hooks_of_those_before_it_have_ended() {
-    let mut story = proxied();
-    story.check(&["volumes", "sandbox", "start proxy 0", "post-start proxy"]);
-    assert!(story.status().starts_with("Pending proxy=Running/0 app=ContainerCreating/0"), "{}", story.status());
-    story.wait(3600);
-    story.check(&[]);
-    story.container("proxy", hooked("proxy/0", true));
-    story.check(&["start app 0"]);
-
-    story.exit("proxy", 1);
-    story.exit("app", 1);
-    story.check(&["start proxy 1", "post-start proxy"]);
-    story.container("proxy", hooked("proxy/0", true));
-    story.check(&[]);
-    story.container("proxy", hooked("proxy/1", true));
-    story.check(&["start app 1"]);
+fn post_start_done(instance: &str, succeeded: bool) -> ContainerEvent {
+    ContainerEvent::PostStartDone(instance.to_owned(), succeeded)
 }
 
 #[test]
-fn nobody_waits_for_a_container_whose_hook_or_image_fails() {
-    let mut story = proxied();
-    story.check(&["volumes", "sandbox", "start proxy 0", "post-start proxy"]);
-    story.container("proxy", hooked("proxy/0", false));
-    story.check(&["term proxy: poststartfailed", "start app 0"]);
+fn container_starts_after_earlier_post_start_hooks_finish() {
+    let mut scenario = pod_with_proxy();
+    scenario.check(&["volumes", "sandbox", "start proxy 0", "post-start proxy"]);
+    assert!(scenario.status().starts_with("Pending proxy=Running/0 app=ContainerCreating/0"), "{}", scenario.status());
+    scenario.wait(3600);
+    scenario.check(&[]);
+    scenario.container("proxy", post_start_done("proxy/0", true));
+    scenario.check(&["start app 0"]);
 
-    let mut story = proxied();
-    story.happen(Event::VolumesReady);
-    story.happen(Event::SandboxReady([10, 42, 0, 2].into()));
-    story.container("proxy", ContainerEvent::FetchBegun("far".into()));
-    story.check(&[]);
+    scenario.exit("proxy", 1);
+    scenario.exit("app", 1);
+    scenario.check(&["start proxy 1", "post-start proxy"]);
+    scenario.container("proxy", post_start_done("proxy/0", true));
+    scenario.check(&[]);
+    scenario.container("proxy", post_start_done("proxy/1", true));
+    scenario.check(&["start app 1"]);
+}
+
+#[test]
+fn failed_hook_or_image_pull_does_not_block_later_containers() {
+    let mut scenario = pod_with_proxy();
+    scenario.check(&["volumes", "sandbox", "start proxy 0", "post-start proxy"]);
+    scenario.container("proxy", post_start_done("proxy/0", false));
+    scenario.check(&["term proxy: poststartfailed", "start app 0"]);
+
+    let mut scenario = pod_with_proxy();
+    scenario.record(PodEvent::VolumesReady);
+    scenario.record(PodEvent::SandboxReady([10, 42, 0, 2].into()));
+    scenario.container("proxy", ContainerEvent::FetchBegun("far".into()));
+    scenario.check(&[]);
     let problem = Problem { reason: "ErrImagePull".into(), message: "not found".into() };
-    story.container("proxy", ContainerEvent::Fetched("far".into(), Err(problem)));
-    story.check(&["start app 0"]);
+    scenario.container("proxy", ContainerEvent::Fetched("far".into(), Err(problem)));
+    scenario.check(&["start app 0"]);
 }
 
 #[test]
-fn a_sidecar_that_starts_again_holds_back_who_starts_after_it_and_nobody_else() {
+fn restarting_sidecar_delays_only_containers_that_start_after_it() {
     let hook = json!({"postStart": {"sleep": {"seconds": 5}}});
     let sidecar = json!([{"name": "side", "restartPolicy": "Always", "lifecycle": hook}]);
-    let mut story = Story::new(json!({"initContainers": sidecar, "containers": [{"name": "a"}, {"name": "b"}]}));
-    story.check(&["volumes", "sandbox", "start side 0", "post-start side"]);
-    story.container("side", hooked("side/0", true));
-    story.check(&["start a 0", "start b 0"]);
-    story.exit("side", 1);
-    story.exit("b", 1);
-    story.check(&["start side 1", "post-start side"]);
-    story.container("side", hooked("side/1", true));
-    story.check(&["start b 1"]);
+    let mut scenario = Scenario::new(json!({"initContainers": sidecar, "containers": [{"name": "a"}, {"name": "b"}]}));
+    scenario.check(&["volumes", "sandbox", "start side 0", "post-start side"]);
+    scenario.container("side", post_start_done("side/0", true));
+    scenario.check(&["start a 0", "start b 0"]);
+    scenario.exit("side", 1);
+    scenario.exit("b", 1);
+    scenario.check(&["start side 1", "post-start side"]);
+    scenario.container("side", post_start_done("side/1", true));
+    scenario.check(&["start b 1"]);
 }
 
 #[test]
-fn a_startup_probe_begins_when_the_hook_has_ended() {
+fn startup_probe_starts_after_the_post_start_hook() {
     let hook = json!({"postStart": {"sleep": {"seconds": 5}}});
-    let mut story = Story::new(json!({"containers": [{"name": "a", "lifecycle": hook, "startupProbe": {}}]}));
-    story.check(&["volumes", "sandbox", "start a 0", "post-start a"]);
-    story.container("a", hooked("a/0", true));
-    story.check(&["probe a startup"]);
+    let mut scenario = Scenario::new(json!({"containers": [{"name": "a", "lifecycle": hook, "startupProbe": {}}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0", "post-start a"]);
+    scenario.container("a", post_start_done("a/0", true));
+    scenario.check(&["probe a startup"]);
 }
 
-fn lingering() -> serde_json::Value {
+fn container_with_slow_pre_stop() -> serde_json::Value {
     json!({"name": "a", "lifecycle": {"preStop": {"sleep": {"seconds": 60}}}})
 }
 
 #[test]
-fn a_hook_that_takes_all_the_time_still_leaves_the_container_a_moment_to_end() {
-    let mut story = Story::new(json!({"containers": [lingering()]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.delete(30);
-    assert_eq!(story.check(&["pre-stop a: deleted"]), Some(30));
-    story.wait(30);
-    assert_eq!(story.check(&["term a: deleted"]), Some(2));
-    story.container("a", ContainerEvent::PreStopDone);
-    assert_eq!(story.check(&[]), Some(2));
-    story.wait(2);
-    story.check(&["kill a: deleted"]);
+fn container_gets_a_minimum_grace_after_an_overlong_pre_stop_hook() {
+    let mut scenario = Scenario::new(json!({"containers": [container_with_slow_pre_stop()]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.delete(30);
+    assert_eq!(scenario.check(&["pre-stop a: deleted"]), Some(30));
+    scenario.wait(30);
+    assert_eq!(scenario.check(&["term a: deleted"]), Some(2));
+    scenario.container("a", ContainerEvent::PreStopDone);
+    assert_eq!(scenario.check(&[]), Some(2));
+    scenario.wait(2);
+    scenario.check(&["kill a: deleted"]);
 }
 
 #[test]
-fn a_shorter_grace_ends_the_hook_and_a_node_that_runs_short_the_container() {
-    let mut story = Story::new(json!({"containers": [lingering()]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.delete(30);
-    story.check(&["pre-stop a: deleted"]);
-    story.wait(5);
-    story.delete(5);
-    assert_eq!(story.check(&["term a: deleted"]), Some(2));
-    story.happen(Event::Evicted("The node was low on resource: memory.".into(), Duration::ZERO));
-    story.check(&["kill a: deleted"]);
+fn shorter_grace_aborts_the_hook_and_hard_eviction_kills_the_container() {
+    let mut scenario = Scenario::new(json!({"containers": [container_with_slow_pre_stop()]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.delete(30);
+    scenario.check(&["pre-stop a: deleted"]);
+    scenario.wait(5);
+    scenario.delete(5);
+    assert_eq!(scenario.check(&["term a: deleted"]), Some(2));
+    scenario.record(PodEvent::Evicted("The node was low on resource: memory.".into(), Duration::ZERO));
+    scenario.check(&["kill a: deleted"]);
 }
 
 #[test]
-fn a_sidecar_is_asked_to_end_though_the_containers_before_it_took_all_the_time() {
+fn sidecar_gets_sigterm_even_after_the_grace_period_is_used_up() {
     let sidecar = json!([{"name": "side", "restartPolicy": "Always"}]);
-    let mut story = Story::new(json!({"initContainers": sidecar, "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start side 0", "start a 0"]);
-    story.delete(10);
-    story.check(&["term a: deleted"]);
-    story.wait(10);
-    story.check(&["kill a: deleted"]);
-    story.exit("a", 137);
-    assert_eq!(story.check(&["term side: deleted"]), Some(2));
-    story.wait(2);
-    story.check(&["kill side: deleted"]);
+    let mut scenario = Scenario::new(json!({"initContainers": sidecar, "containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start side 0", "start a 0"]);
+    scenario.delete(10);
+    scenario.check(&["term a: deleted"]);
+    scenario.wait(10);
+    scenario.check(&["kill a: deleted"]);
+    scenario.exit("a", 137);
+    assert_eq!(scenario.check(&["term side: deleted"]), Some(2));
+    scenario.wait(2);
+    scenario.check(&["kill side: deleted"]);
 }

@@ -1,43 +1,43 @@
-//! Stories of pods whose runtime keeps their containers in a sandbox.
+//! Scenarios for pods whose runtime runs their containers in a sandbox.
 
 use serde_json::json;
 
 use super::*;
-use crate::pod::processes::runner;
-use crate::runtimes::{Handler, PodRuntime};
+use crate::pod::pid_namespace::runner;
+use crate::sandbox::runtimes::{Handler, PodRuntime};
 
-fn sandboxed(spec: Value) -> Story {
-    let mut story = Story::new(spec);
+fn sandboxed(spec: Value) -> Scenario {
+    let mut scenario = Scenario::new(spec);
     let handler = Handler { shim: "io.containerd.runsc.v1".into(), ..Handler::default() };
-    story.happen(Event::RuntimeChosen(Some(PodRuntime { handler, ..PodRuntime::default() })));
-    story
+    scenario.record(PodEvent::RuntimeChosen(Some(PodRuntime { handler, ..PodRuntime::default() })));
+    scenario
 }
 
 #[test]
-fn a_sandbox_begins_before_the_containers_and_is_made_anew_when_it_ends() {
-    let mut story = sandboxed(json!({"initContainers": [{"name": "i"}], "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start (init) 0", "start i 0"]);
-    story.exit("i", 0);
-    story.check(&["start a 0"]);
-    let joined = |story: &Story, container: &str| runner(&story.observed, container).sandbox;
-    assert_eq!((joined(&story, "a").as_deref(), joined(&story, "(init)")), (Some("(init)/0"), None));
-    story.exit("(init)", 137);
-    story.exit("a", 137);
-    assert_eq!(story.check(&[]), Some(1));
-    story.wait(1);
-    story.check(&["sandbox", "start (init) 1", "start i 1"]);
-    story.exit("i", 0);
-    story.check(&["start a 1"]);
-    assert_eq!(joined(&story, "a").as_deref(), Some("(init)/1"));
+fn sandbox_starts_first_and_is_recreated_when_it_exits() {
+    let mut scenario = sandboxed(json!({"initContainers": [{"name": "i"}], "containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start (init) 0", "start i 0"]);
+    scenario.exit("i", 0);
+    scenario.check(&["start a 0"]);
+    let sandbox_of = |scenario: &Scenario, container: &str| runner(&scenario.observed, container).sandbox;
+    assert_eq!((sandbox_of(&scenario, "a").as_deref(), sandbox_of(&scenario, "(init)")), (Some("(init)/0"), None));
+    scenario.exit("(init)", 137);
+    scenario.exit("a", 137);
+    assert_eq!(scenario.check(&[]), Some(1));
+    scenario.wait(1);
+    scenario.check(&["sandbox", "start (init) 1", "start i 1"]);
+    scenario.exit("i", 0);
+    scenario.check(&["start a 1"]);
+    assert_eq!(sandbox_of(&scenario, "a").as_deref(), Some("(init)/1"));
 }
 
 #[test]
-fn a_sandbox_that_ends_while_its_pod_goes_is_taken_down() {
-    let mut story = sandboxed(json!({"containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start (init) 0", "start a 0"]);
-    story.delete(30);
-    story.check(&["term a: deleted"]);
-    story.exit("(init)", 137);
-    story.exit("a", 143);
-    story.check(&["release", "report terminated"]);
+fn sandbox_that_exits_during_deletion_is_not_recreated() {
+    let mut scenario = sandboxed(json!({"containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start (init) 0", "start a 0"]);
+    scenario.delete(30);
+    scenario.check(&["term a: deleted"]);
+    scenario.exit("(init)", 137);
+    scenario.exit("a", 143);
+    scenario.check(&["release", "report terminated"]);
 }

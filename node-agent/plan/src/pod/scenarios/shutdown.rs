@@ -1,4 +1,4 @@
-//! Stories of pods whose node shuts down.
+//! Scenarios for graceful node shutdown.
 
 use serde_json::json;
 
@@ -6,109 +6,109 @@ use super::*;
 use crate::pod::conditions::conditions;
 use crate::pod::phase::phase;
 
-fn told(story: &Story) -> (String, String) {
-    let status = status(&story.desired, &story.observed, None, [10, 0, 0, 1].into(), story.now);
+fn phase_and_reason(scenario: &Scenario) -> (String, String) {
+    let status = status(&scenario.desired, &scenario.observed, None, [10, 0, 0, 1].into(), scenario.now);
     (status.phase.unwrap(), status.reason.unwrap_or_default())
 }
 
-fn is_ready(story: &Story) -> bool {
-    let phase = phase(&story.desired, &story.observed, story.now);
-    let all = conditions(&story.desired, &story.observed, phase, &[], story.now);
-    all.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
+fn is_ready(scenario: &Scenario) -> bool {
+    let phase = phase(&scenario.desired, &scenario.observed, scenario.now);
+    let pod_conditions = conditions(&scenario.desired, &scenario.observed, phase, &[], scenario.now);
+    pod_conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 #[test]
-fn a_pod_is_left_alone_by_others_before_it_ends_in_the_time_that_there_is() {
-    let mut story = Story::new(json!({"terminationGracePeriodSeconds": 60, "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    assert!(is_ready(&story));
-    story.happen(Event::NodeLeaves);
-    story.check(&[]);
-    assert_eq!((is_ready(&story), told(&story)), (false, ("Running".into(), String::new())));
-    story.happen(Event::NodeShutdown(Duration::from_secs(20)));
-    assert_eq!(story.check(&["term a: evicted"]), Some(20));
-    story.wait(20);
-    story.check(&["kill a: evicted"]);
-    story.exit("a", 137);
-    story.check(&["release"]);
-    assert_eq!(told(&story), ("Failed".into(), "Terminated".into()));
+fn pod_becomes_unready_and_then_stops_within_the_shutdown_period() {
+    let mut scenario = Scenario::new(json!({"terminationGracePeriodSeconds": 60, "containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    assert!(is_ready(&scenario));
+    scenario.record(PodEvent::NodeLeaves);
+    scenario.check(&[]);
+    assert_eq!((is_ready(&scenario), phase_and_reason(&scenario)), (false, ("Running".into(), String::new())));
+    scenario.record(PodEvent::NodeShutdown(Duration::from_secs(20)));
+    assert_eq!(scenario.check(&["term a: evicted"]), Some(20));
+    scenario.wait(20);
+    scenario.check(&["kill a: evicted"]);
+    scenario.exit("a", 137);
+    scenario.check(&["release"]);
+    assert_eq!(phase_and_reason(&scenario), ("Failed".into(), "Terminated".into()));
 }
 
 #[test]
-fn a_pod_that_comes_too_late_is_refused_and_one_that_is_done_stays_so() {
-    let mut late = Story::new(json!({"containers": [{"name": "a"}]}));
-    late.happen(Event::Refused);
+fn new_pod_is_rejected_and_finished_pod_stays_succeeded() {
+    let mut late = Scenario::new(json!({"containers": [{"name": "a"}]}));
+    late.record(PodEvent::Refused);
     late.check(&[]);
-    assert_eq!(told(&late), ("Failed".into(), "NodeShutdown".into()));
-    let mut done = Story::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
+    assert_eq!(phase_and_reason(&late), ("Failed".into(), "NodeShutdown".into()));
+    let mut done = Scenario::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
     done.check(&["volumes", "sandbox", "start a 0"]);
     done.exit("a", 0);
-    done.happen(Event::NodeShutdown(Duration::from_secs(20)));
+    done.record(PodEvent::NodeShutdown(Duration::from_secs(20)));
     done.check(&["release"]);
-    assert_eq!(told(&done), ("Succeeded".into(), String::new()));
+    assert_eq!(phase_and_reason(&done), ("Succeeded".into(), String::new()));
 }
 
 #[test]
-fn a_pod_whose_node_came_back_before_it_had_to_end_goes_on() {
-    let mut story = Story::new(json!({"containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.happen(Event::NodeLeaves);
-    story.observed.adopted();
-    assert!(is_ready(&story));
+fn pod_becomes_ready_again_if_the_shutdown_does_not_proceed() {
+    let mut scenario = Scenario::new(json!({"containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.record(PodEvent::NodeLeaves);
+    scenario.observed.on_adopted();
+    assert!(is_ready(&scenario));
 }
 
 #[test]
-fn a_pod_of_the_node_itself_runs_again_after_the_shutdown() {
-    let mut story = Story::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.happen(Event::NodeShutdown(Duration::from_secs(20)));
-    story.check(&["term a: evicted"]);
-    story.exit("a", 143);
-    story.check(&["release"]);
-    story.happen(Event::StartAnew);
-    story.check(&["volumes", "sandbox", "start a 1"]);
-    assert_eq!(told(&story), ("Running".into(), String::new()));
+fn static_pod_runs_again_after_the_shutdown() {
+    let mut scenario = Scenario::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.record(PodEvent::NodeShutdown(Duration::from_secs(20)));
+    scenario.check(&["term a: evicted"]);
+    scenario.exit("a", 143);
+    scenario.check(&["release"]);
+    scenario.record(PodEvent::StartAnew);
+    scenario.check(&["volumes", "sandbox", "start a 1"]);
+    assert_eq!(phase_and_reason(&scenario), ("Running".into(), String::new()));
 }
 
 #[test]
 fn a_suspended_pod_gets_its_grace_period_and_runs_again_after_the_reboot() {
     for policy in ["Always", "OnFailure"] {
         let spec = json!({"restartPolicy": policy, "terminationGracePeriodSeconds": 45, "containers": [{"name": "a"}]});
-        let mut story = Story::new(spec);
-        story.check(&["volumes", "sandbox", "start a 0"]);
-        story.happen(Event::NodeSuspends(Duration::from_secs(600)));
-        assert!(!is_ready(&story));
-        assert_eq!(story.check(&["term a: evicted"]), Some(45));
-        story.exit("a", 0);
-        story.check(&[]);
-        assert!(story.status().starts_with("Running a=NodeShutdown/0"), "{}", story.status());
-        story.observed.adopted();
-        story.happen(Event::NodeRebooted);
-        story.check(&["volumes", "sandbox", "start a 1"]);
-        let last = story.observed.container("a").last.clone().unwrap();
-        assert_eq!((last.code, last.reason.as_str(), is_ready(&story)), (0, "NodeShutdown", true));
+        let mut scenario = Scenario::new(spec);
+        scenario.check(&["volumes", "sandbox", "start a 0"]);
+        scenario.record(PodEvent::NodeSuspends(Duration::from_secs(600)));
+        assert!(!is_ready(&scenario));
+        assert_eq!(scenario.check(&["term a: evicted"]), Some(45));
+        scenario.exit("a", 0);
+        scenario.check(&[]);
+        assert!(scenario.status().starts_with("Running a=NodeShutdown/0"), "{}", scenario.status());
+        scenario.observed.on_adopted();
+        scenario.record(PodEvent::NodeRebooted);
+        scenario.check(&["volumes", "sandbox", "start a 1"]);
+        let last = scenario.observed.container("a").last.clone().unwrap();
+        assert_eq!((last.code, last.reason.as_str(), is_ready(&scenario)), (0, "NodeShutdown", true));
     }
 }
 
 #[test]
 fn a_pod_that_never_restarts_fails_at_shutdown_even_if_it_exits_with_zero() {
-    let mut story = Story::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
-    story.happen(Event::NodeSuspends(Duration::from_secs(600)));
-    story.check(&["term a: evicted"]);
-    story.exit("a", 0);
-    story.check(&["release"]);
-    assert_eq!(told(&story), ("Failed".into(), "Terminated".into()));
+    let mut scenario = Scenario::new(json!({"restartPolicy": "Never", "containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
+    scenario.record(PodEvent::NodeSuspends(Duration::from_secs(600)));
+    scenario.check(&["term a: evicted"]);
+    scenario.exit("a", 0);
+    scenario.check(&["release"]);
+    assert_eq!(phase_and_reason(&scenario), ("Failed".into(), "Terminated".into()));
 }
 
 #[test]
-fn repeated_power_failures_are_no_crash_loop() {
-    let mut story = Story::new(json!({"containers": [{"name": "a"}]}));
-    story.check(&["volumes", "sandbox", "start a 0"]);
+fn repeated_power_failures_cause_no_back_off() {
+    let mut scenario = Scenario::new(json!({"containers": [{"name": "a"}]}));
+    scenario.check(&["volumes", "sandbox", "start a 0"]);
     for attempt in 1..=3 {
-        story.wait(30);
-        story.happen(Event::NodeRebooted);
-        assert!(story.status().starts_with("Running a=NodeRebooted/"), "{}", story.status());
-        story.check(&["volumes", "sandbox", &format!("start a {attempt}")]);
+        scenario.wait(30);
+        scenario.record(PodEvent::NodeRebooted);
+        assert!(scenario.status().starts_with("Running a=NodeRebooted/"), "{}", scenario.status());
+        scenario.check(&["volumes", "sandbox", &format!("start a {attempt}")]);
     }
 }

@@ -1,11 +1,11 @@
-//! Which mounts of others a container sees in a directory of the node that they share, and who sees its own.
+//! Tests mount propagation between the node and containers that share a host directory.
 
 use xebec_node_plan::pod::observed::Observed;
 
 use super::*;
 
-/// Containers by their `mountPropagation`, and what each sees in the end. `early` was mounted by the node before they started, `late` after
-/// that; each has mounted a place by its own name.
+/// Containers by their `mountPropagation`, and the mounts that each finally sees. The node mounts `early` before they
+/// start and `late` afterwards; each container mounts a directory with its own name.
 const SEEN: [(&str, Option<&str>, &str); 4] = [
     ("both", Some("Bidirectional"), "both early late"),
     ("follows", Some("HostToContainer"), "both early follows late"),
@@ -14,11 +14,11 @@ const SEEN: [(&str, Option<&str>, &str); 4] = [
 ];
 const SEEN_BY_NODE: &str = "both early late";
 
-/// What is mounted here holds its name.
+/// Mounts a tmpfs on the node, with a file that contains its name.
 fn mount_on_node(shared: &Path, name: &str) {
-    let place = shared.join(name);
-    mount_disk(&place, "1m", MsFlags::empty());
-    std::fs::write(place.join("name"), format!("{name}\n")).unwrap();
+    let mount_point = shared.join(name);
+    mount_disk(&mount_point, "1m", MsFlags::empty());
+    std::fs::write(mount_point.join("name"), format!("{name}\n")).unwrap();
 }
 
 fn container((name, propagation, _): (&str, Option<&str>, &str)) -> serde_json::Value {
@@ -33,21 +33,21 @@ fn container((name, propagation, _): (&str, Option<&str>, &str)) -> serde_json::
     container
 }
 
-async fn ask(stage: &Stage, container: &str, script: &str) -> String {
+async fn exec_in(fixture: &NodeFixture, container: &str, script: &str) -> String {
     let command = ["sh", "-c", script].map(str::to_owned).to_vec();
-    let asked = open("mounts", Kind::Exec(ExecStream { command, stdin: false, tty: false }));
-    let (_input, frames) = stage.stream(OpenStream { container: container.into(), ..asked });
+    let request = open("mounts", Kind::Exec(ExecStream { command, stdin: false, tty: false }));
+    let (_input, frames) = fixture.stream(OpenStream { container: container.into(), ..request });
     collect(frames).await.0.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn real_mounts_get_to_those_who_ask_for_them_and_to_nobody_else() {
+async fn real_mounts_propagate_according_to_mount_propagation() {
     let Some(machine) = Machine::start("propagation").await else { return };
-    let mut stage = machine.stage().await;
+    let mut fixture = machine.fixture().await;
     let shared = machine.directory.path().join("shared");
     std::fs::create_dir(&shared).unwrap();
     mount_disk(&shared, "1m", MsFlags::empty());
-    // As systemd has the whole node.
+    // systemd makes all of the node's mounts shared too.
     mount(None::<&str>, &shared, None::<&str>, MsFlags::MS_SHARED, None::<&str>).unwrap();
     let names = SEEN.iter().map(|(name, ..)| *name);
     names.clone().chain(["early", "late"]).for_each(|name| std::fs::create_dir(shared.join(name)).unwrap());
@@ -55,27 +55,27 @@ async fn real_mounts_get_to_those_who_ask_for_them_and_to_nobody_else() {
     mount_on_node(&shared, "early");
     let volumes = json!([{"name": "shared", "hostPath": {"path": shared, "type": "Directory"}}]);
     let spec = json!({"containers": SEEN.map(container), "volumes": volumes});
-    stage.assign(&pod("mounts", &spec)).await;
+    fixture.assign(&pod("mounts", &spec)).await;
     let all_run = |observed: &Observed| SEEN.iter().all(|(name, ..)| observed.container(name).running().is_some());
-    stage.until("mounts", "all containers run", all_run).await;
+    fixture.until("mounts", "all containers run", all_run).await;
     mount_on_node(&shared, "late");
     for name in names {
         let script = format!("mount -t tmpfs {name} /shared/{name} && echo {name} > /shared/{name}/name");
-        assert_eq!(ask(&stage, name, &script).await, "", "{name} can mount");
+        assert_eq!(exec_in(&fixture, name, &script).await, "", "{name} can mount");
     }
 
     for (name, _, seen) in SEEN {
-        assert_eq!(ask(&stage, name, "cat /shared/*/name").await, seen, "{name}");
+        assert_eq!(exec_in(&fixture, name, "cat /shared/*/name").await, seen, "{name}");
     }
     let mut on_node: Vec<String> = std::fs::read_dir(&shared)
         .unwrap()
         .flatten()
-        .filter_map(|place| std::fs::read_to_string(place.path().join("name")).ok())
+        .filter_map(|mount_point| std::fs::read_to_string(mount_point.path().join("name")).ok())
         .map(|name| name.trim().to_owned())
         .collect();
     on_node.sort();
     assert_eq!(on_node.join(" "), SEEN_BY_NODE);
-    stage.remove("mounts").await;
-    stage.until_gone("mounts").await;
-    machine.end(stage).await;
+    fixture.remove("mounts").await;
+    fixture.until_removed("mounts").await;
+    machine.end(fixture).await;
 }

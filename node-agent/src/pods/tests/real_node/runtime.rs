@@ -1,4 +1,4 @@
-//! What the runtime has much of: records of containers, and bytes of images.
+//! Tests the runtime with many container records, and with large images.
 
 use std::time::Instant;
 
@@ -10,14 +10,14 @@ use prost_types::Any;
 use sha2::{Digest, Sha256};
 
 use super::*;
-use crate::images::ImageArchive;
+use crate::image_format::ImageArchive;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn real_containers_are_listed_however_many_there_are() {
     let Some(machine) = Machine::start("records").await else { return };
     let channel = containerd_client::connect(machine.supervisor.address()).await.unwrap();
     let mut client = ContainersClient::new(channel);
-    // More than fits into one answer.
+    // Together more than fits in one response.
     let spec = Any { type_url: "test".into(), value: vec![b' '; 400_000] };
     for number in 0..50 {
         let runtime = Some(RuntimeName { name: "io.containerd.runc.v2".into(), options: None });
@@ -32,18 +32,18 @@ async fn real_containers_are_listed_however_many_there_are() {
     for container in listed {
         machine.runtime.delete(&container.id).await.unwrap();
     }
-    let stage = machine.stage().await;
-    machine.end(stage).await;
+    let fixture = machine.fixture().await;
+    machine.end(fixture).await;
 }
 
-/// User and system time of a process, in hundredths of a second.
+/// Returns a process's user and system time, in hundredths of a second.
 fn ticks(pid: &str) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
     fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()
 }
 
-/// A layer of files that cannot be compressed.
+/// Returns a layer of incompressible files.
 pub(super) fn layer(mebibytes: usize) -> Vec<u8> {
     let (mut tar, mut state) = (tar::Builder::new(Vec::new()), 1_u64);
     for number in 0..mebibytes * 10 {
@@ -63,13 +63,13 @@ pub(super) fn layer(mebibytes: usize) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "it measures"]
+#[ignore = "benchmark"]
 async fn real_import_of_a_large_image() {
     let Some(machine) = Machine::start("import").await else { return };
     let layer = layer(200);
     let hashing = Instant::now();
     let digest: String = Sha256::digest(&layer).iter().map(|byte| format!("{byte:02x}")).collect();
-    println!("to hash it once takes {:.1?}", hashing.elapsed());
+    println!("hashing it once takes {:.1?}", hashing.elapsed());
     let config = json!({"architecture": "amd64", "os": "linux", "config": {},
         "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{digest}")]}});
     let manifest = json!([{"Config": "config.json", "RepoTags": ["large:1"], "Layers": ["layer.tar"]}]);
@@ -87,16 +87,16 @@ async fn real_import_of_a_large_image() {
     let path = machine.directory.path().join("large.tar");
     std::fs::write(&path, tar.into_inner().unwrap()).unwrap();
     let containerd = std::fs::read_to_string(Layout::new(machine.directory.path()).containerd().join("pid")).unwrap();
-    let (start, own, theirs) = (Instant::now(), ticks("self"), ticks(&containerd));
+    let (start, agent_ticks, containerd_ticks) = (Instant::now(), ticks("self"), ticks(&containerd));
     let archive = ImageArchive::open(&path, machine.directory.path()).unwrap();
     let opened = start.elapsed();
     machine.runtime.import(&archive).await.unwrap();
     println!(
-        "200 MiB: indexed after {opened:.1?}, imported after {:.1?}; agent {} ms of processor time, containerd {} ms",
+        "200 MiB: indexed after {opened:.1?}, imported after {:.1?}; CPU time: agent {} ms, containerd {} ms",
         start.elapsed(),
-        (ticks("self") - own) * 10,
-        (ticks(&containerd) - theirs) * 10,
+        (ticks("self") - agent_ticks) * 10,
+        (ticks(&containerd) - containerd_ticks) * 10,
     );
-    let stage = machine.stage().await;
-    machine.end(stage).await;
+    let fixture = machine.fixture().await;
+    machine.end(fixture).await;
 }

@@ -12,7 +12,7 @@ rows:
   reason: Xebec uses nothing that is newer than 1.0.2, which every supported runtime accepts.
 - fields: [annotations.io.kubernetes.cri.*]
   xebec: absent
-  reason: They tell a shim which sandbox to join, and there is no pause container. Pods of runtimes with sandboxes get those that the shim needs.
+  reason: They indicate to a shim which sandbox to join, and there is no pause container. Pods of runtimes with sandboxes get those that the shim needs.
 - fields: [annotations.io.containerd.runc.v2.group]
   cri: absent
   reason: Without a sandbox, this makes the containers of a pod share one shim.
@@ -54,7 +54,7 @@ rows:
 - fields: [process.env.HOSTNAME]
   pods: [host-network]
   xebec: n1
-  reason: On the node's network it is the Node's name, which is the machine's host name unless --node-name says otherwise.
+  reason: On the node's network it is the Node's name, which is the machine's host name unless --node-name overrides it.
 
 # Volumes of images
 - fields: [mounts./db/data]

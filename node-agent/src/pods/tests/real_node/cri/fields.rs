@@ -1,4 +1,5 @@
-//! An OCI specification as a flat list of fields, without what cannot be the same: ids, the paths of the pod's own files, the order of sets.
+//! Flattens an OCI specification into a list of fields, without what cannot be equal: IDs, the paths of the pod's own
+//! files, and the order of sets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
@@ -6,10 +7,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-/// Values by their paths, such as `process.user.uid`. As in Go's encoding, what is zero, false or empty is absent.
+/// Values by path, such as `process.user.uid`. As in Go's encoding, zero, false and empty values are omitted.
 pub(super) type Fields = BTreeMap<String, String>;
 
-/// The fields of a container, given with its id; of one that was refused, only that. `directory` is the test's.
+/// Returns the fields of a container, given with its ID, or only `refused` if it was not created. `directory` is the
+/// test's directory.
 pub(super) fn fields(created: Option<(String, Value)>, directory: &Path) -> Fields {
     let Some((id, spec)) = created else { return Fields::from([("refused".to_owned(), "true".to_owned())]) };
     let mut flattener = Flattener { fields: Fields::new(), directory };
@@ -54,7 +56,7 @@ impl Flattener<'_> {
                 "process.args" => self.put(format!("{path}.{index}"), &text(item)),
                 "process.env" => {
                     let (name, value) = item.as_str().unwrap().split_once('=').unwrap();
-                    // Of a variable that is listed twice, the runtime sets the last value.
+                    // If a variable is listed twice, the runtime uses the last value.
                     self.fields.insert(format!("{path}.{name}"), value.to_owned());
                 }
                 "mounts" => self.add_mount(item, &items[index + 1..]),
@@ -69,7 +71,7 @@ impl Flattener<'_> {
         }
     }
 
-    /// Order counts only where a later mount hides an earlier one.
+    /// Order matters only if a later mount hides an earlier one.
     fn add_mount(&mut self, mount: &Value, later: &[Value]) {
         let destination =
             |mount: &Value| -> PathBuf { Path::new("/").join(text(&mount["destination"])).components().collect() };
@@ -86,19 +88,20 @@ impl Flattener<'_> {
         self.put(format!("mounts.{}", destination(mount).display()), &value);
     }
 
-    /// Joining the node's namespace is the same as naming none.
+    /// Joining the host's namespace is equivalent to specifying none.
     fn add_namespace(&mut self, namespace: &Value) {
         let kind = text(&namespace["type"]);
         let inode = |path: &str| std::fs::metadata(path).unwrap().ino();
-        let of_node = || inode(&format!("/proc/self/ns/{}", kind.replace("network", "net")));
+        let node_inode = || inode(&format!("/proc/self/ns/{}", kind.replace("network", "net")));
         match namespace["path"].as_str() {
             None => self.put(format!("linux.namespaces.{kind}"), "new"),
-            Some(path) if inode(path) == of_node() => {}
+            Some(path) if inode(path) == node_inode() => {}
             Some(_) => self.put(format!("linux.namespaces.{kind}"), "of the pod"),
         }
     }
 
-    /// What happens to each call. Rules on the first argument can be written in many ways, so they are evaluated for a sample of values.
+    /// Adds the action for each system call. Rules on the first argument can be written in many ways, so they are
+    /// evaluated for a sample of values.
     fn add_system_calls(&mut self, rules: &[Value]) {
         for rule in rules {
             let action = format!("{} {}", text(&rule["action"]), rule["errnoRet"].as_u64().unwrap_or(0));
@@ -117,11 +120,12 @@ fn matching_calls(name: &str, rule: &Value) -> Vec<String> {
         "clone" => (0..32).map(|bit| 1 << bit).collect(),
         _ => return vec![if conditions.is_empty() { name.to_owned() } else { format!("{name}({conditions:?})") }],
     };
-    let matching = samples.into_iter().filter(|sample| conditions.iter().all(|condition| holds(condition, *sample)));
+    let matching =
+        samples.into_iter().filter(|sample| conditions.iter().all(|condition| is_satisfied(condition, *sample)));
     matching.map(|sample| format!("{name}({sample})")).collect()
 }
 
-fn holds(condition: &Value, argument: u64) -> bool {
+fn is_satisfied(condition: &Value, argument: u64) -> bool {
     let [index, value, second] = ["index", "value", "valueTwo"].map(|name| condition[name].as_u64().unwrap_or(0));
     assert_eq!(index, 0, "{condition}");
     match text(&condition["op"]).as_str() {

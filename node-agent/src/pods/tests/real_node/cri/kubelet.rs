@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, VolumeMount};
-use xebec_api::pod::containers;
-use xebec_node_plan::huge_pages;
+use xebec_model::pod_resources::containers;
+use xebec_node_plan::resources::huge_pages;
 use xebec_node_plan::resources::milli;
 
 use super::messages::*;
@@ -19,15 +19,15 @@ const MASKED: &str = "/proc/asound /proc/acpi /proc/interrupts /proc/kcore /proc
     /proc/timer_stats /proc/sched_debug /proc/scsi /sys/firmware /sys/devices/virtual/powercap";
 const READ_ONLY: &str = "/proc/bus /proc/fs /proc/irq /proc/sys /proc/sysrq-trigger";
 
-/// `NamespaceMode`.
+/// Values of `NamespaceMode`.
 const POD: i32 = 0;
 const CONTAINER: i32 = 1;
 const NODE: i32 = 2;
 
 pub(super) struct Kubelet {
-    /// For facts of the machine.
+    /// Provides information about the machine.
     pub(super) node: Arc<Node>,
-    /// Where it has its pods' files.
+    /// The directory for its pods' files.
     pub(super) directory: PathBuf,
 }
 
@@ -74,25 +74,25 @@ impl Kubelet {
 
     fn mounts(&self, spec: &PodSpec, container: &Container) -> Vec<Mount> {
         std::fs::create_dir_all(&self.directory).unwrap();
-        let own = self.directory.display().to_string();
-        let of_volume = |mount: &VolumeMount| {
+        let pod_dir = self.directory.display().to_string();
+        let volume_mount = |mount: &VolumeMount| {
             let volume = spec.volumes.iter().flatten().find(|volume| volume.name == mount.name).unwrap();
             let on_host = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none());
             let modes = [None, Some("HostToContainer"), Some("Bidirectional")];
             Mount {
                 container_path: mount.mount_path.clone(),
-                host_path: on_host.map_or(own.clone(), |source| source.path.clone()),
+                host_path: on_host.map_or(pod_dir.clone(), |source| source.path.clone()),
                 readonly: mount.read_only == Some(true) || volume.config_map.is_some(),
                 propagation: (0..).zip(modes).find(|(_, mode)| *mode == mount.mount_propagation.as_deref()).unwrap().0,
             }
         };
-        let mut mounts: Vec<Mount> = container.volume_mounts.iter().flatten().map(of_volume).collect();
+        let mut mounts: Vec<Mount> = container.volume_mounts.iter().flatten().map(volume_mount).collect();
         let has_hosts = mounts.iter().any(|mount| mount.container_path == "/etc/hosts");
         let message = container.termination_message_path.as_deref().unwrap_or("/dev/termination-log");
         let files = (!has_hosts).then_some("/etc/hosts").into_iter().chain([message]);
         mounts.extend(files.map(|path| Mount {
             container_path: path.to_owned(),
-            host_path: own.clone(),
+            host_path: pod_dir.clone(),
             ..Mount::default()
         }));
         mounts
@@ -101,7 +101,7 @@ impl Kubelet {
     fn resources(&self, spec: &PodSpec, container: &Container) -> LinuxContainerResources {
         let (cpu_request, cpu_limit) = amounts(container, "cpu");
         let memory = amounts(container, "memory").1 / 1000;
-        let sizes = huge_pages::limits_in(spec, container, &self.node.page_sizes).into_keys();
+        let sizes = huge_pages::effective_limits(spec, container, &self.node.page_sizes).into_keys();
         let has_swap_limit = Path::new("/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes").exists();
         let unified = [("memory.oom.group", "1"), ("memory.swap.max", "0")]
             .map(|(file, value)| (file.to_owned(), value.to_owned()));
@@ -124,24 +124,25 @@ impl Kubelet {
             "" => -997,
             "/besteffort" => 1000,
             _ => {
-                let of_regular = spec.containers.iter().map(score).max().filter(|_| container.restart_policy.is_some());
-                score(container).min(of_regular.unwrap_or(1000)).clamp(3, 999)
+                let regular_score =
+                    spec.containers.iter().map(score).max().filter(|_| container.restart_policy.is_some());
+                score(container).min(regular_score.unwrap_or(1000)).clamp(3, 999)
             }
         }
     }
 }
 
-/// Request and limit, in thousandths. The API server defaults a request to the limit.
+/// Returns the request and limit in thousandths. The API server defaults the request to the limit.
 fn amounts(container: &Container, name: &str) -> (i64, i64) {
     let resources = container.resources.clone().unwrap_or_default();
     let limit = resources.limits.unwrap_or_default().get(name).map_or(0, milli);
     (resources.requests.unwrap_or_default().get(name).map_or(limit, milli), limit)
 }
 
-/// The cgroup of the pod's class of quality of service.
+/// Returns the cgroup of the pod's QoS class.
 fn class(spec: &PodSpec) -> &'static str {
     let all: Vec<(i64, i64)> =
-        containers(spec).flat_map(|one| ["cpu", "memory"].map(|name| amounts(one, name))).collect();
+        containers(spec).flat_map(|item| ["cpu", "memory"].map(|name| amounts(item, name))).collect();
     if all.iter().all(|amounts| *amounts == (0, 0)) {
         "/besteffort"
     } else if all.iter().all(|(request, limit)| request == limit && *limit != 0) {
@@ -152,11 +153,11 @@ fn class(spec: &PodSpec) -> &'static str {
 }
 
 fn expand(word: &str, envs: &[KeyValue]) -> String {
-    envs.iter().fold(word.to_owned(), |word, one| word.replace(&format!("$({})", one.key), &one.value))
+    envs.iter().fold(word.to_owned(), |word, item| word.replace(&format!("$({})", item.key), &item.value))
 }
 
 fn namespaces(spec: &PodSpec) -> NamespaceOption {
-    let mode = |of_host: Option<bool>, otherwise| if of_host == Some(true) { NODE } else { otherwise };
+    let mode = |uses_host: Option<bool>, otherwise| if uses_host == Some(true) { NODE } else { otherwise };
     let own_pid = if spec.share_process_namespace == Some(true) { POD } else { CONTAINER };
     NamespaceOption {
         network: mode(spec.host_network, POD),
@@ -166,30 +167,32 @@ fn namespaces(spec: &PodSpec) -> NamespaceOption {
 }
 
 fn security_context(spec: &PodSpec, container: &Container, image: Image) -> LinuxContainerSecurityContext {
-    let (pod, own) =
+    let (pod, container_context) =
         (spec.security_context.clone().unwrap_or_default(), container.security_context.clone().unwrap_or_default());
-    let user = own.run_as_user.or(pod.run_as_user);
-    // An image that names no user runs as user 0.
-    let of_image = image.uid.map(|uid| uid.value).or(image.username.is_empty().then_some(0));
-    let paths = |paths: Vec<String>| if own.proc_mount.as_deref() == Some("Unmasked") { Vec::new() } else { paths };
+    let user = container_context.run_as_user.or(pod.run_as_user);
+    // An image that specifies no user runs as UID 0.
+    let image_uid = image.uid.map(|uid| uid.value).or(image.username.is_empty().then_some(0));
+    let paths = |paths: Vec<String>| {
+        if container_context.proc_mount.as_deref() == Some("Unmasked") { Vec::new() } else { paths }
+    };
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     let throttles = (0..4096).map(|cpu| format!("/sys/devices/system/cpu/cpu{cpu}"));
     let throttles = throttles.take_while(|cpu| Path::new(cpu).exists()).map(|cpu| cpu + "/thermal_throttle");
-    let profile = own.seccomp_profile.as_ref().or(pod.seccomp_profile.as_ref());
+    let profile = container_context.seccomp_profile.as_ref().or(pod.seccomp_profile.as_ref());
     let is_unconfined = profile.is_none_or(|profile| profile.type_ == "Unconfined");
     LinuxContainerSecurityContext {
-        capabilities: own.capabilities.clone().map(|asked| Capability {
-            add_capabilities: asked.add.unwrap_or_default(),
-            drop_capabilities: asked.drop.unwrap_or_default(),
+        capabilities: container_context.capabilities.clone().map(|requested| Capability {
+            add_capabilities: requested.add.unwrap_or_default(),
+            drop_capabilities: requested.drop.unwrap_or_default(),
         }),
-        privileged: own.privileged == Some(true),
+        privileged: container_context.privileged == Some(true),
         namespace_options: Some(namespaces(spec)),
-        run_as_user: user.or(of_image).map(|value| Int64Value { value }),
+        run_as_user: user.or(image_uid).map(|value| Int64Value { value }),
         run_as_username: if user.is_none() { image.username } else { String::new() },
-        run_as_group: own.run_as_group.or(pod.run_as_group).map(|value| Int64Value { value }),
-        readonly_rootfs: own.read_only_root_filesystem == Some(true),
+        run_as_group: container_context.run_as_group.or(pod.run_as_group).map(|value| Int64Value { value }),
+        readonly_rootfs: container_context.read_only_root_filesystem == Some(true),
         supplemental_groups: pod.fs_group.iter().chain(pod.supplemental_groups.iter().flatten()).copied().collect(),
-        no_new_privs: own.allow_privilege_escalation == Some(false),
+        no_new_privs: container_context.allow_privilege_escalation == Some(false),
         masked_paths: paths(
             words(MASKED).into_iter().chain(throttles.filter(|path| Path::new(path).exists())).collect(),
         ),

@@ -1,12 +1,13 @@
-//! The part of the Container Runtime Interface, version 1, that the comparison uses. Names and numbers are the interface's
-//! (<https://github.com/kubernetes/cri-api>); enumerations are plain numbers.
+//! The subset of the Container Runtime Interface, version 1, that the comparison uses. Names and field numbers are
+//! those of <https://github.com/kubernetes/cri-api>; enumerations are plain integers.
 
 use std::collections::BTreeMap;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Empty {}
 
-/// Stands for every message whose first field is the only string that we use: ids of sandboxes and containers, `ImageSpec`, `ContainerMetadata`.
+/// Represents every message of which only the first field, a string, is used: sandbox and container IDs, `ImageSpec`,
+/// `ContainerMetadata`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Id {
     #[prost(string, tag = "1")]

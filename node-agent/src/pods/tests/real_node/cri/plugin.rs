@@ -1,4 +1,5 @@
-//! A second containerd with its CRI plugin on. It creates containers and never starts them: their specifications are complete by then.
+//! A second containerd with its CRI plugin enabled. It creates containers but never starts them, since their
+//! specifications are complete by then.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -13,49 +14,49 @@ use tonic::{Request, Status};
 use xebec_test_support::wait;
 
 use super::messages::*;
-use super::{PATIENCE, containerd_program};
-use crate::cgroups::Cgroups;
+use super::{TEST_TIMEOUT, containerd_binary};
+use crate::resources::cgroups::Cgroups;
 use crate::unix_socket::connector;
 
-/// The image of sandboxes.
+/// The sandbox image.
 pub(super) const PAUSE: &str = "docker.io/library/cri:pause";
 
 /// A CNI plugin that reports an address and changes nothing.
-const NO_NETWORK: &str = r#"#!/bin/sh
+const NOOP_CNI_PLUGIN: &str = r#"#!/bin/sh
 cat > /dev/null
 echo '{"cniVersion": "0.3.1", "supportedVersions": ["0.3.1"], "interfaces": [{"name": "'$CNI_IFNAME'"}],
   "ips": [{"version": "4", "address": "192.0.2.2/24", "interface": 0}]}'
 "#;
 
-pub(super) struct Plugin {
+pub(super) struct CriPlugin {
     pub(super) version: String,
     process: Child,
     socket: PathBuf,
     channel: Channel,
     cgroup: String,
-    /// By their namespace modes: the plugin takes everything else from the request for the container.
+    /// Sandbox IDs by namespace modes. The plugin takes everything else from the container request.
     sandboxes: BTreeMap<[i32; 3], String>,
 }
 
-impl Plugin {
-    /// Starts it with the images of an archive. Sandboxes go below `cgroup`.
-    pub(super) async fn start(directory: PathBuf, archive: &Path, cgroup: &str) -> Plugin {
+impl CriPlugin {
+    /// Starts containerd and imports the images of an archive. Sandboxes are created under `cgroup`.
+    pub(super) async fn start(directory: PathBuf, archive: &Path, cgroup: &str) -> CriPlugin {
         let (config, socket) = (write_configuration(&directory), directory.join("c.sock"));
         let log = std::fs::File::create(directory.join("log")).unwrap();
-        let mut command = Command::new(containerd_program());
+        let mut command = Command::new(containerd_binary());
         let process = command.arg("--config").arg(config).stderr(log).kill_on_drop(true).spawn().unwrap();
         let channel = Endpoint::from_static("http://localhost")
-            .timeout(PATIENCE)
+            .timeout(TEST_TIMEOUT)
             .connect_with_connector_lazy(connector(socket.clone()));
         let (cgroup, sandboxes) = (cgroup.to_owned(), BTreeMap::new());
-        let mut plugin = Plugin { version: String::new(), process, socket, channel, cgroup, sandboxes };
-        let answer = until("the CRI plugin answers", async || {
+        let mut plugin = CriPlugin { version: String::new(), process, socket, channel, cgroup, sandboxes };
+        let response = until("the CRI plugin responds", async || {
             plugin.call::<_, Version>("RuntimeService/Version", Empty {}).await.ok()
         });
-        plugin.version = answer.await.runtime_version;
+        plugin.version = response.await.runtime_version;
         let mut ctr = Command::new("ctr");
         ctr.arg("--address").arg(&plugin.socket).args(["--namespace", "k8s.io", "images", "import"]).arg(archive);
-        let imported = tokio::time::timeout(PATIENCE, ctr.output()).await.unwrap().unwrap();
+        let imported = tokio::time::timeout(TEST_TIMEOUT, ctr.output()).await.unwrap().unwrap();
         assert!(imported.status.success(), "{}", String::from_utf8_lossy(&imported.stderr));
         plugin.image_user(PAUSE).await;
         plugin
@@ -72,7 +73,8 @@ impl Plugin {
         Ok(client.unary(Request::new(request), path, tonic_prost::ProstCodec::<Q, A>::default()).await?.into_inner())
     }
 
-    /// What a kubelet learns of the user of an image. The plugin notices imported images after a moment.
+    /// Returns the image's user as a kubelet would get it. Retries, because the plugin notices imported images with a
+    /// delay.
     pub(super) async fn image_user(&self, name: &str) -> Image {
         let request = ImageStatusRequest { image: Some(Id { id: name.to_owned() }) };
         let status =
@@ -80,7 +82,7 @@ impl Plugin {
         until("the CRI plugin has the image", status).await
     }
 
-    /// The id and the specification of a new container.
+    /// Creates a container, and returns its ID and OCI specification.
     pub(super) async fn create(&mut self, mut request: CreateContainerRequest) -> Result<(String, Value), Status> {
         request.pod_sandbox_id = self.sandbox(request.sandbox_config.clone().unwrap()).await;
         let Id { id } = self.call("RuntimeService/CreateContainer", request).await?;
@@ -107,12 +109,12 @@ impl Plugin {
                 self.call::<_, Empty>(method, Id { id: id.clone() }).await.unwrap();
             }
         }
-        // Shims end a moment after their sandboxes.
+        // Shims exit shortly after their sandboxes.
         let socket = self.socket.display().to_string();
         let is_shim = |entry: std::fs::DirEntry| {
             std::fs::read_to_string(entry.path().join("cmdline")).is_ok_and(|line| line.contains(&socket))
         };
-        until("the shims end", async || (!std::fs::read_dir("/proc").unwrap().flatten().any(is_shim)).then_some(()))
+        until("the shims exit", async || (!std::fs::read_dir("/proc").unwrap().flatten().any(is_shim)).then_some(()))
             .await;
         self.process.kill().await.unwrap();
         let cgroups = Cgroups::new(&self.cgroup);
@@ -121,11 +123,13 @@ impl Plugin {
     }
 }
 
-async fn until<T>(what: &str, attempt: impl AsyncFn() -> Option<T>) -> T {
-    wait::until_async(what, PATIENCE, async || attempt().await.ok_or_else(|| wait::reason("timed out"))).await.unwrap()
+async fn until<T>(description: &str, attempt: impl AsyncFn() -> Option<T>) -> T {
+    wait::until_async(description, TEST_TIMEOUT, async || attempt().await.ok_or_else(|| wait::reason("timed out")))
+        .await
+        .unwrap()
 }
 
-/// The OCI specification in the record of a container.
+/// Returns the OCI specification that containerd has stored for a container.
 pub(super) async fn stored_spec(socket: &Path, namespace: &str, id: &str) -> Value {
     let mut request = Request::new(GetContainerRequest { id: id.to_owned() });
     request.metadata_mut().insert("containerd-namespace", namespace.parse().unwrap());
@@ -134,17 +138,17 @@ pub(super) async fn stored_spec(socket: &Path, namespace: &str, id: &str) -> Val
     serde_json::from_slice(&container.spec.unwrap().value).unwrap()
 }
 
-/// The plugin's defaults, except that everything stays below the directory and no AppArmor profile is loaded into the kernel. All releases
-/// understand version 2 of the configuration.
+/// Writes the plugin's default configuration, except that everything stays under the directory and no AppArmor profile
+/// is loaded into the kernel. All releases support version 2 of the format.
 fn write_configuration(directory: &Path) -> PathBuf {
-    let (programs, networks, config) = (directory.join("bin"), directory.join("net.d"), directory.join("config.toml"));
-    [&programs, &networks].iter().for_each(|path| std::fs::create_dir_all(path).unwrap());
+    let (bin_dir, conf_dir, config) = (directory.join("bin"), directory.join("net.d"), directory.join("config.toml"));
+    [&bin_dir, &conf_dir].iter().for_each(|path| std::fs::create_dir_all(path).unwrap());
     for name in ["loopback", "none"] {
-        std::fs::write(programs.join(name), NO_NETWORK).unwrap();
-        std::fs::set_permissions(programs.join(name), std::fs::Permissions::from_mode(0o755)).unwrap();
+        std::fs::write(bin_dir.join(name), NOOP_CNI_PLUGIN).unwrap();
+        std::fs::set_permissions(bin_dir.join(name), std::fs::Permissions::from_mode(0o755)).unwrap();
     }
     let network = json!({"cniVersion": "0.3.1", "name": "none", "plugins": [{"type": "none"}]});
-    std::fs::write(networks.join("none.conflist"), network.to_string()).unwrap();
+    std::fs::write(conf_dir.join("none.conflist"), network.to_string()).unwrap();
     let unused = ["aufs", "btrfs", "devmapper", "zfs"].map(|name| format!("io.containerd.snapshotter.v1.{name}"));
     // Without CAP_SYS_RESOURCE, neither the plugin nor the agent can lower the score.
     let is_restricted = !may_lower_oom_score();
@@ -178,6 +182,6 @@ disabled_plugins = {unused:?}
 }
 
 fn may_lower_oom_score() -> bool {
-    let held = rustix::thread::capabilities(None).unwrap().effective;
-    held.contains(rustix::thread::CapabilitySet::SYS_RESOURCE)
+    let effective = rustix::thread::capabilities(None).unwrap().effective;
+    effective.contains(rustix::thread::CapabilitySet::SYS_RESOURCE)
 }

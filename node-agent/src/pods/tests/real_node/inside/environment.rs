@@ -1,23 +1,29 @@
-//! Variables, arguments, and what a pod may tell its containers of itself.
+//! Checks environment variables, arguments and the downward API.
 
 use super::*;
 
-pub(super) fn rooms() -> Vec<Room> {
+pub(super) fn check_pods() -> Vec<CheckPod> {
     let spec = json!({"serviceAccountName": "web"});
     vec![
-        Room::new("variables", &variables(), &spec, VARIABLES),
-        Room::new("described", &json!({"env": of_pod()}), &spec, OF_POD),
-        from_a_file(),
-        Room::new("sharing", &json!({"env": resources()}), &json!({"resources": sized()["resources"]}), SHARING),
-        Room::new("sized", &sized(), &json!({}), SIZED).showing(vec![("/qosClass", json!("Burstable"))]),
-        Room::new("unsized", &json!({"env": resources()}), &json!({}), UNSIZED)
-            .showing(vec![("/qosClass", json!("BestEffort"))]),
+        CheckPod::new("variables", &variables(), &spec, VARIABLES),
+        CheckPod::new("described", &json!({"env": downward_api_env()}), &spec, DOWNWARD_API),
+        env_from_file(),
+        CheckPod::new(
+            "sharing",
+            &json!({"env": resources()}),
+            &json!({"resources": with_limits()["resources"]}),
+            WITH_POD_LIMITS,
+        ),
+        CheckPod::new("sized", &with_limits(), &json!({}), WITH_LIMITS)
+            .with_status(vec![("/qosClass", json!("Burstable"))]),
+        CheckPod::new("unsized", &json!({"env": resources()}), &json!({}), WITHOUT_LIMITS)
+            .with_status(vec![("/qosClass", json!("BestEffort"))]),
     ]
 }
 
 fn variables() -> Value {
     json!({
-        "args": ["zero", "$(GREETING)", "$$(GREETING)", "$(NOBODY)"],
+        "args": ["zero", "$(GREETING)", "$$(GREETING)", "$(UNDEFINED)"],
         "envFrom": [
             {"configMapRef": {"name": "colours"}, "prefix": "C_"},
             {"secretRef": {"name": "keys"}},
@@ -27,7 +33,7 @@ fn variables() -> Value {
             {"name": "GREETING", "value": "hello"},
             {"name": "SENTENCE", "value": "$(GREETING), $(C_sky)"},
             {"name": "ESCAPED", "value": "$$(GREETING)"},
-            {"name": "UNKNOWN", "value": "$(NOBODY)"},
+            {"name": "UNKNOWN", "value": "$(UNDEFINED)"},
             {"name": "EARLY", "value": "$(LATE)"},
             {"name": "LATE", "value": "late"},
             {"name": "EMPTY"},
@@ -45,11 +51,11 @@ fn variables() -> Value {
     })
 }
 
-const VARIABLES: &[Finding] = &[
+const VARIABLES: &[ShellCheck] = &[
     ("echo $GREETING", "hello"),
     ("echo $SENTENCE", "hello, blue"),
     ("echo $ESCAPED", "$(GREETING)"),
-    ("echo $UNKNOWN", "$(NOBODY)"),
+    ("echo $UNKNOWN", "$(UNDEFINED)"),
     ("echo $EARLY", "$(LATE)"),
     ("echo ${EMPTY-unset}", ""),
     ("echo $TWICE", "two"),
@@ -65,16 +71,16 @@ const VARIABLES: &[Finding] = &[
     ("echo $door $DOOR", "sesame sesame"),
     ("echo ${NIGHT-unset}", "unset"),
     ("echo ${LOST-unset}", "unset"),
-    // Shells pass over such a name; other programs do not.
+    // Shells ignore such a name; other processes do not.
     ("tr '\\0' '\\n' < /proc/1/environ | grep not-a-name", "C_not-a-name=x"),
     ("echo $0", "zero"),
     ("echo $1", "hello"),
     ("echo $2", "$(GREETING)"),
-    ("echo $3", "$(NOBODY)"),
+    ("echo $3", "$(UNDEFINED)"),
 ];
 
-/// What can be said of the pod, each under a name of its own.
-fn of_pod() -> Value {
+/// Returns a variable for each downward API field.
+fn downward_api_env() -> Value {
     let fields = [
         ("POD", "metadata.name"),
         ("NAMESPACE", "metadata.namespace"),
@@ -92,7 +98,7 @@ fn of_pod() -> Value {
     fields.map(|(name, path)| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}})).to_vec().into()
 }
 
-const OF_POD: &[Finding] = &[
+const DOWNWARD_API: &[ShellCheck] = &[
     ("echo $POD", "described"),
     ("echo $NAMESPACE", "shop"),
     ("echo $ID", "described"),
@@ -106,25 +112,25 @@ const OF_POD: &[Finding] = &[
     ("[ $ADDRESS = $ADDRESSES ] && echo same", "same"),
 ];
 
-/// One container writes what the next starts with.
-fn from_a_file() -> Room {
-    let mounts = json!([{"name": "said", "mountPath": "/said"}]);
-    let script = "echo \"COLOUR='dark blue'\" > /said/variables";
-    let init = json!({"name": "says", "image": IMAGE, "command": ["sh", "-c", script], "volumeMounts": mounts});
-    let source = |key: &str| json!({"volumeName": "said", "path": "variables", "key": key, "optional": true});
+/// An init container writes the file from which the next container gets its variables.
+fn env_from_file() -> CheckPod {
+    let mounts = json!([{"name": "env", "mountPath": "/env"}]);
+    let script = "echo \"COLOUR='dark blue'\" > /env/variables";
+    let init = json!({"name": "writer", "image": IMAGE, "command": ["sh", "-c", script], "volumeMounts": mounts});
+    let source = |key: &str| json!({"volumeName": "env", "path": "variables", "key": key, "optional": true});
     let env = json!([
         {"name": "COLOUR", "valueFrom": {"fileKeyRef": source("COLOUR")}},
         {"name": "SIZE", "valueFrom": {"fileKeyRef": source("SIZE")}},
     ]);
-    let spec = json!({"initContainers": [init], "volumes": [{"name": "said", "emptyDir": {}}]});
-    let finds = &[("echo $COLOUR", "dark blue"), ("echo ${SIZE-unset}", "unset")];
-    Room::new("told", &json!({"env": env}), &spec, finds).showing(vec![
+    let spec = json!({"initContainers": [init], "volumes": [{"name": "env", "emptyDir": {}}]});
+    let checks = &[("echo $COLOUR", "dark blue"), ("echo ${SIZE-unset}", "unset")];
+    CheckPod::new("env-file", &json!({"env": env}), &spec, checks).with_status(vec![
         ("/initContainerStatuses/0/state/terminated/reason", json!("Completed")),
         ("/initContainerStatuses/0/ready", json!(true)),
     ])
 }
 
-fn sized() -> Value {
+fn with_limits() -> Value {
     json!({
         "env": resources(),
         "resources": {
@@ -134,7 +140,7 @@ fn sized() -> Value {
     })
 }
 
-/// What the container may use, in whole units and in others.
+/// Returns variables for the container's resources, with various divisors.
 fn resources() -> Value {
     let named = [
         ("CPU", "limits.cpu", "0"),
@@ -152,7 +158,7 @@ fn resources() -> Value {
     named.map(variable).to_vec().into()
 }
 
-const SIZED: &[Finding] = &[
+const WITH_LIMITS: &[ShellCheck] = &[
     ("echo $CPU", "1"),
     ("echo $MILLI", "500"),
     ("echo $MEMORY", "67108864"),
@@ -164,22 +170,23 @@ const SIZED: &[Finding] = &[
     ("limit cpu.max cpu/cpu.cfs_quota_us | cut -d' ' -f1", "50000"),
     ("limit cpu.max cpu/cpu.cfs_period_us | awk '{ print $NF }'", "100000"),
     ("awk '{ print ($1 > 2 && $1 < 1000) }' /proc/self/oom_score_adj", "1"),
-    // Nothing more by swapping: version 1 counts both, and not every kernel counts.
+    // No swap beyond the memory limit. cgroup v1 counts memory and swap together, and not every kernel accounts for
+    // swap.
     ("limit memory.swap.max memory/memory.memsw.limit_in_bytes 2>/dev/null | awk '$1 != 0 && $1 != 67108864'", ""),
-    // All processes go, where the kernel can do that.
+    // An OOM kill hits all of the container's processes, if the kernel supports that.
     ("grep -v 1 /sys/fs/cgroup/memory.oom.group 2>/dev/null", ""),
 ];
 
-/// Without limits of its own, a container has those of its pod.
-const SHARING: &[Finding] = &[
+/// A container without limits of its own gets those of its pod.
+const WITH_POD_LIMITS: &[ShellCheck] = &[
     ("echo $MILLI $MEBI", "500 64"),
     ("echo $CPU_REQUEST $MEMORY_REQUEST", "0 0"),
     ("limit memory.max memory/memory.limit_in_bytes", "67108864"),
     ("limit cpu.max cpu/cpu.cfs_quota_us | cut -d' ' -f1", "50000"),
 ];
 
-/// Where that has none either, it has those of the node.
-const UNSIZED: &[Finding] = &[
+/// If the pod has no limits either, the node's allocatable resources apply.
+const WITHOUT_LIMITS: &[ShellCheck] = &[
     ("[ $CPU -ge 1 ] && echo all", "all"),
     ("[ $MEBI -gt 64 ] && echo all", "all"),
     ("[ $STORAGE -gt 0 ] && echo all", "all"),

@@ -1,25 +1,25 @@
-//! Volumes, and what containers of one pod share.
+//! Checks volumes, and what the containers of a pod share.
 
 use super::*;
 
-pub(super) fn rooms(of_node: &Path) -> Vec<Room> {
+pub(super) fn check_pods(host_dir: &Path) -> Vec<CheckPod> {
     vec![
-        Room::new("files", &mounts(), &json!({"serviceAccountName": "web", "volumes": volumes()}), FILES),
+        CheckPod::new("files", &mounts(), &json!({"serviceAccountName": "web", "volumes": volumes()}), FILES),
         read_only(),
-        of_node_itself(of_node),
-        beside_others(),
+        host_paths(host_dir),
+        multiple_containers(),
     ]
 }
 
 fn volumes() -> Value {
     let item = |path: &str, field: &str| json!({"path": path, "fieldRef": {"fieldPath": field}});
     let deep = json!({"key": "sky", "path": "deep/sky", "mode": 0o400});
-    let of_pod = [item("labels", "metadata.labels"), item("notes", "metadata.annotations")];
+    let pod_items = [item("labels", "metadata.labels"), item("notes", "metadata.annotations")];
     json!([
         {"name": "some", "configMap": {"name": "colours", "items": [deep]}},
         {"name": "all", "configMap": {"name": "colours"}},
         {"name": "secret", "secret": {"secretName": "keys", "defaultMode": 0o400}},
-        {"name": "pod", "downwardAPI": {"items": of_pod}},
+        {"name": "pod", "downwardAPI": {"items": pod_items}},
         {"name": "joined", "projected": {"defaultMode": 0o440, "sources": [
             {"configMap": {"name": "colours", "items": [{"key": "sea", "path": "sea"}]}},
             {"secret": {"name": "keys"}},
@@ -52,7 +52,7 @@ fn mounts() -> Value {
     })
 }
 
-const FILES: &[Finding] = &[
+const FILES: &[ShellCheck] = &[
     ("ls /some", "deep"),
     ("cat /some/deep/sky", "blue"),
     ("stat -Lc %a /some/deep/sky", "400"),
@@ -65,7 +65,7 @@ const FILES: &[Finding] = &[
     ("cat /etc/sky.conf", "blue"),
     ("cat /secret/door", "sesame"),
     ("stat -Lc %a /secret/door", "400"),
-    // In memory, which is not swapped.
+    // In memory that is never swapped.
     ("mounted /secret", "ramfs ro"),
     ("cat /pod/labels", "app=\"till\" tier=\"front\""),
     ("cat /pod/notes", "note=\"a \\\"quoted\\\" word\""),
@@ -90,38 +90,39 @@ const FILES: &[Finding] = &[
     ("stat -c %a /dev/termination-log", "666"),
 ];
 
-/// What can be written though the root file system cannot.
-fn read_only() -> Room {
+/// Checks what is writable although the root file system is read-only.
+fn read_only() -> CheckPod {
     let container = json!({
         "securityContext": {"readOnlyRootFilesystem": true},
         "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}],
     });
-    let finds = &[
+    let checks = &[
         ("why 'echo x > /new'", "Read-only file system"),
         ("why 'echo x > /etc/passwd'", "Read-only file system"),
         ("echo x > /tmp/new; cat /tmp/new", "x"),
         ("echo x > /data/new; cat /data/new /data/seed", "x seed"),
         ("echo x > /dev/shm/new; cat /dev/shm/new", "x"),
     ];
-    Room::new("read-only", &container, &json!({"volumes": [{"name": "tmp", "emptyDir": {}}]}), finds)
+    CheckPod::new("read-only", &container, &json!({"volumes": [{"name": "tmp", "emptyDir": {}}]}), checks)
 }
 
-/// Directories and files of the node, made where that is asked for.
-fn of_node_itself(place: &Path) -> Room {
-    let volume = |name: &str, kind: &str| json!({"name": name, "hostPath": {"path": place.join(name), "type": kind}});
+/// Checks `hostPath` directories and files, which are created if their type requests it.
+fn host_paths(host_dir: &Path) -> CheckPod {
+    let volume =
+        |name: &str, kind: &str| json!({"name": name, "hostPath": {"path": host_dir.join(name), "type": kind}});
     let volumes = [volume("made", "DirectoryOrCreate"), volume("file", "FileOrCreate"), volume("plain", "")];
     let mounts = ["made", "file", "plain"].map(|name| json!({"name": name, "mountPath": format!("/{name}")}));
-    let finds = &[
+    let checks = &[
         ("stat -c '%F %a' /made", "directory 755"),
         ("stat -c '%s %a' /file", "0 644"),
         ("echo x > /file; cat /file", "x"),
         ("echo x > /plain/new; ls /plain", "new"),
     ];
-    Room::new("of-node", &json!({"volumeMounts": mounts}), &json!({"volumes": volumes}), finds)
+    CheckPod::new("of-node", &json!({"volumeMounts": mounts}), &json!({"volumes": volumes}), checks)
 }
 
-/// Init containers run one after the other, before all others; these run beside each other.
-fn beside_others() -> Room {
+/// Checks that init containers run in order before all others, which then run concurrently.
+fn multiple_containers() -> CheckPod {
     let mounts = json!([{"name": "work", "mountPath": "/job"}]);
     let other = |name: &str, script: &str| {
         let mut container = shell(script);
@@ -135,17 +136,17 @@ fn beside_others() -> Room {
     sidecar["startupProbe"] =
         json!({"exec": has_written, "periodSeconds": 1, "timeoutSeconds": 30, "failureThreshold": 30});
     let last = other("last", "echo last >> /job/order");
-    let beside = other("beside", "hostname > /dev/shm/next; mv /dev/shm/next /dev/shm/name; sleep 1000");
+    let sibling = other("beside", "hostname > /dev/shm/next; mv /dev/shm/next /dev/shm/name; sleep 1000");
     let spec = json!({
         "initContainers": [other("first", "echo first >> /job/order"), sidecar, last],
-        "containers": [beside],
+        "containers": [sibling],
         "volumes": [{"name": "work", "emptyDir": {}}],
     });
-    let finds = &[
+    let checks = &[
         ("cat /job/order", "first sidecar last"),
         ("until [ -e /dev/shm/name ]; do sleep 0.05; done; cat /dev/shm/name", "beside-others"),
     ];
-    Room::new("beside-others", &json!({"volumeMounts": mounts}), &spec, finds).showing(vec![
+    CheckPod::new("beside-others", &json!({"volumeMounts": mounts}), &spec, checks).with_status(vec![
         ("/phase", json!("Running")),
         ("/initContainerStatuses/0/state/terminated/exitCode", json!(0)),
         ("/initContainerStatuses/1/started", json!(true)),

@@ -1,0 +1,5 @@
+//! Selectors that choose objects by their labels.
+
+mod label;
+
+pub use label::{LabelSelector, Operator, Requirement, SelectorError};

@@ -1,0 +1,5 @@
+//! Formats in the specs of workloads: cron schedules, completion indexes and replica counts.
+
+pub mod cron;
+pub mod indexes;
+pub mod scale;

@@ -1,0 +1,101 @@
+//! kustomize's built-in transformers, which need no plugin flag. Each does the same as a kustomization field, for the
+//! field specs in its own configuration.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+use xebec_cli_input::yaml::or_default;
+
+use crate::error::KustomizeError;
+use crate::fields::{FieldSpec, FieldSpecs};
+use crate::model::{Image, Kustomization, Patch, PatchOptions, Replacement, Replicas, Target};
+use crate::resource::Resource;
+use crate::root::KustomizationRoot;
+use crate::transform::{self, NamespaceOptions, RoleBindingSubjects};
+use crate::{patches, replacements};
+
+/// The union of the configuration fields of all built-in transformers.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct TransformerConfig {
+    #[serde(rename = "apiVersion")]
+    _api_version: String,
+    kind: String,
+    metadata: Metadata,
+    #[serde(deserialize_with = "or_default")]
+    field_specs: Vec<FieldSpec>,
+    annotations: BTreeMap<String, String>,
+    labels: BTreeMap<String, String>,
+    prefix: Option<String>,
+    suffix: Option<String>,
+    unset_only: bool,
+    set_role_binding_subjects: RoleBindingSubjects,
+    image_tag: Image,
+    replica: Replicas,
+    replacements: Vec<Replacement>,
+    target: Option<Target>,
+    path: Option<String>,
+    patch: Option<String>,
+    json_op: Option<String>,
+    options: PatchOptions,
+    paths: Vec<String>,
+    patches: Option<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Metadata {
+    namespace: String,
+}
+
+/// Runs the transformer that `config` describes on all resources.
+pub(crate) fn apply(
+    root: &KustomizationRoot<'_>,
+    config: &Value,
+    resources: &mut Vec<Resource>,
+) -> Result<(), KustomizeError> {
+    let config: TransformerConfig =
+        serde_json::from_value(config.clone()).map_err(|error| root.error(format!("transformers: {error}")))?;
+    let (specs, mut fields, mut kustomization) = (config.field_specs, FieldSpecs::default(), Kustomization::default());
+    let mut namespace_options = None;
+    match config.kind.as_str() {
+        "AnnotationsTransformer" => {
+            (fields.common_annotations, kustomization.common_annotations) = (specs, config.annotations)
+        }
+        "LabelTransformer" => (fields.common_labels, kustomization.common_labels) = (specs, config.labels),
+        "PrefixTransformer" => (fields.name_prefix, kustomization.name_prefix) = (specs, config.prefix),
+        "SuffixTransformer" => (fields.name_suffix, kustomization.name_suffix) = (specs, config.suffix),
+        "ImageTagTransformer" => (fields.images, kustomization.images) = (specs, vec![config.image_tag]),
+        "ReplicaCountTransformer" => (fields.replicas, kustomization.replicas) = (specs, vec![config.replica]),
+        "ReplacementTransformer" => kustomization.replacements = config.replacements,
+        "PatchTransformer" | "PatchJson6902Transformer" => {
+            let patch = config.patch.or(config.json_op);
+            kustomization.patches =
+                vec![Patch { path: config.path, patch, target: config.target, options: config.options }];
+        }
+        "PatchStrategicMergeTransformer" => {
+            kustomization.patches_strategic_merge = config.paths;
+            kustomization.patches =
+                config.patches.map(|patch| Patch { patch: Some(patch), ..Patch::default() }).into_iter().collect();
+        }
+        "NamespaceTransformer" if config.metadata.namespace.is_empty() => {}
+        "NamespaceTransformer" => {
+            fields.namespace = specs;
+            namespace_options =
+                Some(NamespaceOptions { only_unset: config.unset_only, subjects: config.set_role_binding_subjects });
+        }
+        other => return Err(root.error(format!("transformers: {other} is not a built-in transformer"))),
+    }
+    if fields.replacing_metadata().is_some() {
+        let problem = "fieldSpecs: metadata as a whole cannot be changed, only fields in it";
+        return Err(root.error(format!("transformers: {}: {problem}", config.kind)));
+    }
+    if let Some(options) = namespace_options {
+        transform::set_namespace(&config.metadata.namespace, options, &fields, resources);
+    }
+    patches::apply(root, &kustomization, resources)?;
+    transform::name(&kustomization, &fields, resources);
+    transform::apply_replicas_and_images(root, &kustomization, &fields, resources)?;
+    replacements::apply(root, &kustomization, resources)
+}

@@ -1,0 +1,4 @@
+//! Arguments of `apply`, `diff` and `kustomize`.
+
+pub(super) mod apply;
+pub(super) mod kustomize;

@@ -1,0 +1,6 @@
+//! Arguments of the cluster management commands.
+
+pub(super) mod access;
+pub(super) mod masters;
+pub(super) mod nodes;
+pub(super) mod operators;

@@ -1,0 +1,39 @@
+//! Cluster management commands that mirror kubectl's.
+
+use clap::Subcommand;
+
+use crate::args::{
+    ApiResourcesArguments, AuthCommand, CertificateCommand, ClusterInfoArguments, ConfigCommand, DrainArguments,
+    ExplainArguments, NodeSelection, TaintArguments,
+};
+
+/// Commands for nodes, access control and API discovery.
+#[derive(Debug, Subcommand)]
+pub(crate) enum OperatorCommand {
+    /// Mark a node as unschedulable
+    Cordon(NodeSelection),
+    /// Mark a node as schedulable
+    Uncordon(NodeSelection),
+    /// Drain a node for maintenance: cordon it and evict its pods
+    Drain(DrainArguments),
+    /// Add or remove taints on nodes
+    Taint(TaintArguments),
+    /// Inspect and renew certificates, and approve or deny certificate signing requests
+    #[command(subcommand)]
+    Certificate(CertificateCommand),
+    /// Inspect authorization and your identity
+    #[command(subcommand)]
+    Auth(AuthCommand),
+    /// Display the addresses of the control plane and cluster services
+    ClusterInfo(ClusterInfoArguments),
+    /// Print the supported API resources
+    ApiResources(ApiResourcesArguments),
+    /// Print the supported API versions, as group/version
+    #[command(after_help = "Aggregated APIs are not listed; use `kubectl api-versions` for those.")]
+    ApiVersions,
+    /// Show the documentation of a resource and its fields
+    Explain(ExplainArguments),
+    /// View the kubeconfig and modify its contexts
+    #[command(subcommand)]
+    Config(ConfigCommand),
+}

@@ -1,0 +1,5 @@
+//! Arguments of the troubleshooting and debugging commands.
+
+pub(super) mod debug;
+pub(super) mod pods;
+pub(super) mod proxy;

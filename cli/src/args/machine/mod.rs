@@ -1,0 +1,4 @@
+//! Arguments of the commands that act on this machine.
+
+pub(super) mod image;
+pub(super) mod install;

@@ -1,0 +1,8 @@
+//! Advanced commands: declarative management with manifests, patches, and waiting for conditions.
+
+pub(crate) mod apply;
+pub(crate) mod diff;
+pub(crate) mod kustomize;
+pub(crate) mod patch;
+pub(crate) mod replace;
+pub(crate) mod wait;

@@ -1,0 +1,56 @@
+//! Explains why a PersistentVolumeClaim is not bound.
+
+use serde_json::Value;
+
+use super::finding::Finding;
+use super::pod_context::{first_line, text};
+
+/// Substrings of claim events, each with its advice.
+const ADVICE: [(&str, &str); 4] = [
+    (
+        "no storage class is set",
+        "Set storageClassName (see `xebec get storageclasses`), or create a matching PersistentVolume",
+    ),
+    ("not found", "Fix storageClassName; `xebec get storageclasses` lists the available classes"),
+    ("external provisioner", "Check that the provisioner is running"),
+    (
+        "no persistent volumes available",
+        "Create a matching PersistentVolume, or use a StorageClass with dynamic provisioning",
+    ),
+];
+
+/// Diagnoses a claim. `events` are sorted oldest first and may include events of other objects.
+pub(super) fn explain(claim: &Value, events: &[Value]) -> Finding {
+    let name = text(claim, "/metadata/name");
+    match text(claim, "/status/phase") {
+        "Bound" => return Finding::healthy(format!("is bound to volume {}", text(claim, "/spec/volumeName"))),
+        "Lost" => {
+            let explanation = format!("has lost its volume {}", text(claim, "/spec/volumeName"));
+            return Finding::unhealthy(
+                explanation,
+                "Restore the PersistentVolume from a backup, or delete and recreate the claim",
+            );
+        }
+        _ => {}
+    }
+    let is_own = |event: &&Value| {
+        let involved = &event["involvedObject"];
+        involved["kind"] == "PersistentVolumeClaim" && involved["name"] == name
+    };
+    let Some(event) = events.iter().rev().find(is_own) else {
+        return Finding::pending(
+            "is not bound yet",
+            format!("Wait a moment; `xebec describe pvc {name}` shows its progress"),
+        );
+    };
+    let message = first_line(text(event, "/message"));
+    if event["reason"] == "WaitForFirstConsumer" {
+        return Finding::pending(
+            "is not bound yet: its volume is provisioned for the first pod that uses it",
+            "Start a pod that uses it",
+        );
+    }
+    let advice = ADVICE.iter().find(|(pattern, _)| message.contains(pattern)).map(|row| row.1.to_owned());
+    let advice = advice.unwrap_or_else(|| format!("Run `xebec describe pvc {name}` for details"));
+    Finding::unhealthy(format!("is not bound: {message}"), advice)
+}

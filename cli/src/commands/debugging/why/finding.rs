@@ -1,0 +1,41 @@
+//! The result of a diagnosis: the object's state, the cause, and advice.
+
+/// The health of an object, ordered from best to worst. Of several findings, the worst is reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Health {
+    /// Running or completed.
+    Healthy,
+    /// Expected to run without intervention.
+    Pending,
+    /// Will not run without intervention.
+    Unhealthy,
+}
+
+/// A diagnosis as two sentences, without their final periods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Finding {
+    pub(crate) state: Health,
+    /// The object's status and its cause. It is printed after the object's name.
+    pub(crate) explanation: String,
+    /// How to fix the problem. Empty if there is nothing to do.
+    pub(crate) advice: String,
+}
+
+impl Finding {
+    pub(crate) fn healthy(explanation: impl Into<String>) -> Finding {
+        Finding { state: Health::Healthy, explanation: explanation.into(), advice: String::new() }
+    }
+
+    pub(crate) fn pending(explanation: impl Into<String>, advice: impl Into<String>) -> Finding {
+        Finding { state: Health::Pending, explanation: explanation.into(), advice: advice.into() }
+    }
+
+    pub(crate) fn unhealthy(explanation: impl Into<String>, advice: impl Into<String>) -> Finding {
+        Finding { state: Health::Unhealthy, explanation: explanation.into(), advice: advice.into() }
+    }
+
+    /// Returns the first finding with the worst state.
+    pub(crate) fn worst(findings: impl IntoIterator<Item = Finding>) -> Option<Finding> {
+        findings.into_iter().reduce(|worst, next| if next.state > worst.state { next } else { worst })
+    }
+}

@@ -1,0 +1,190 @@
+//! Implements `xebec why`: prints one sentence on why an object is not running and one on how to fix it.
+//!
+//! This module fetches all the data. The submodules only interpret it, except `crash_logs`, which reads container logs.
+
+mod claim;
+mod container;
+mod crash_logs;
+mod finding;
+mod image;
+mod pod;
+mod pod_context;
+mod probe;
+mod reference;
+mod rollout;
+mod scheduling;
+mod termination;
+#[cfg(test)]
+mod tests;
+mod workload;
+
+use anyhow::Result;
+pub(in crate::commands) use crash_logs::CrashLogs;
+pub(in crate::commands) use finding::{Finding, Health};
+use pod_context::{PodContext, list, text};
+pub(in crate::commands) use scheduling::summarize_unschedulable;
+use serde_json::Value;
+use tonic::Code;
+use xebec_proto::v1::{Kind, Representation};
+
+use super::events;
+use crate::args::{Connection, Filter, WhyArguments};
+use crate::client::{self, Kinds, ListQuery, Session};
+use crate::commands::selection::check_names;
+use crate::commands::tally::Tally;
+use crate::commands::{NO_RESOURCES, OnMissing, get_named, list_all, pods};
+use crate::print;
+
+pub(crate) async fn run(connection: &Connection, arguments: WhyArguments) -> Result<()> {
+    let session = Session::open(connection).await?;
+    let kinds = Kinds::fetch(&session).await?;
+    let (mut found, mut explained) = (Tally::default(), Tally::default());
+    let objects = find(&session, &kinds, &arguments, &mut found).await?;
+    if objects.is_empty() && !found.has_failed() {
+        print::note(NO_RESOURCES);
+    }
+    let mut logs = CrashLogs::blocking();
+    for (kind, object) in &objects {
+        let scoped = object["metadata"]["namespace"].as_str().map(|namespace| session.in_namespace(namespace));
+        let result = explain(scoped.as_ref().unwrap_or(&session), &kinds, kind, object, &mut logs).await;
+        if let Some(result) = explained.count_value("explained", result)? {
+            print_finding(&print::qualified_name(kind, print::name(object)), &result)?;
+        }
+    }
+    explained.finish().and(found.finish())
+}
+
+fn print_finding(name: &str, found: &Finding) -> Result<()> {
+    let sentences = [format!("{name} {}", found.explanation), found.advice.clone()];
+    let mut sentences = sentences.iter().filter(|sentence| !sentence.is_empty());
+    sentences.try_for_each(|sentence| print::line(&print::escape(&format!("{}.", sentence.trim_end_matches('.')))))
+}
+
+/// Finds the objects to explain. A bare name refers to a pod or a workload.
+async fn find(
+    session: &Session,
+    kinds: &Kinds,
+    arguments: &WhyArguments,
+    tally: &mut Tally,
+) -> Result<Vec<(Kind, Value)>> {
+    let resource_args = &arguments.what;
+    let mut objects = Vec::new();
+    if resource_args.first().is_some_and(|word| !word.contains('/') && kinds.find(word).is_err()) {
+        for word in resource_args {
+            let found = pods::get_named_or_owner(session, kinds, word).await;
+            objects.extend(tally.count_value("found", found)?.map(|(kind, object)| (kind.clone(), object)));
+        }
+        return Ok(objects);
+    }
+    for selection in kinds.select(resource_args)? {
+        let listed = ListQuery {
+            kind: &selection.kind,
+            name: None,
+            filter: &arguments.filter,
+            representation: Representation::Object,
+        };
+        let found = match selection.names.is_empty() {
+            true => list_all(session, &listed, tally).await?,
+            false => {
+                check_names(&arguments.filter, &selection.kind)?;
+                get_named(session, &selection, Representation::Object, OnMissing::Report, tally).await?
+            }
+        };
+        objects.extend(found.into_iter().map(|object| (selection.kind.clone(), object)));
+    }
+    Ok(objects)
+}
+
+/// Diagnoses an object.
+pub(in crate::commands) async fn explain(
+    session: &Session,
+    kinds: &Kinds,
+    kind: &Kind,
+    object: &Value,
+    logs: &mut CrashLogs,
+) -> Result<Finding> {
+    if pods::is_pod(kind) {
+        return explain_pod(session, kinds, object, logs).await;
+    }
+    let own_events = events_of(session, kinds, kind, object).await?;
+    if kind.plural == "persistentvolumeclaims" && kind.group.is_empty() {
+        return Ok(claim::explain(object, &own_events));
+    }
+    let pods = pods::labelled(session, kinds, pods::selector_of(kind, object)?).await?;
+    // Use the pod status alone to pick the worst pod, then examine only that one in detail.
+    let present = pods.iter().filter(|pod| workload::is_relevant(object, pod) || workload::waits_for(object, pod));
+    let states = present.map(|pod| (pod::explain(&PodContext::from_pod(pod)).state, pod));
+    let worst = states.reduce(|worst, next| if next.0 > worst.0 { next } else { worst });
+    let Some((_, pod)) = worst else { return Ok(workload::explain(object, &own_events, None)) };
+    let found = explain_pod(session, kinds, pod, logs).await?;
+    let of_rollout = rollout::explain(object, pod, &found);
+    Ok(of_rollout.unwrap_or_else(|| workload::explain(object, &own_events, Some((print::name(pod), found)))))
+}
+
+async fn explain_pod(session: &Session, kinds: &Kinds, pod: &Value, logs: &mut CrashLogs) -> Result<Finding> {
+    let mut events = events_of(session, kinds, kinds.find("pods")?, pod).await?;
+    let kind = kinds.find("persistentvolumeclaims")?;
+    let mut claims = Vec::new();
+    for name in claim_names(pod) {
+        let claim = ignore_forbidden(session.find(session.target(kind, None, &name)).await)?.flatten();
+        if let Some(claim) = claim {
+            events.extend(events_of(session, kinds, kind, &claim).await?);
+            claims.push(claim);
+        }
+    }
+    events::sort(&mut events);
+    let node = node(session, kinds, text(pod, "/spec/nodeName")).await?;
+    let context = PodContext { events: &events, node: node.as_ref(), claims: &claims, ..PodContext::from_pod(pod) };
+    let found = pod::explain(&context);
+    if !found.advice.starts_with(termination::CHECK_LOGS) {
+        return Ok(found);
+    }
+    let log_lines = logs.for_pod(session, pod).await;
+    Ok(pod::explain(&PodContext { log_lines: &log_lines, ..context }))
+}
+
+/// Returns the claim names of an unscheduled pod. Once the pod is scheduled, its claims cannot be the cause.
+fn claim_names(pod: &Value) -> Vec<String> {
+    let is_unscheduled = text(pod, "/spec/nodeName").is_empty();
+    let volumes = list(pod, "/spec/volumes").iter().filter(|_| is_unscheduled);
+    let name = |volume: &Value| match volume["ephemeral"].is_object() {
+        true => Some(format!("{}-{}", print::name(pod), text(volume, "/name"))),
+        false => volume["persistentVolumeClaim"]["claimName"].as_str().map(str::to_owned),
+    };
+    volumes.filter_map(name).collect()
+}
+
+/// Fetches a node. Returns JSON null if it no longer exists.
+async fn node(session: &Session, kinds: &Kinds, name: &str) -> Result<Option<Value>> {
+    if name.is_empty() {
+        return Ok(None);
+    }
+    let found = ignore_forbidden(session.find(session.target(kinds.find("nodes")?, None, name)).await)?;
+    Ok(found.map(Option::unwrap_or_default))
+}
+
+/// Returns the events of this object, oldest first. Matches by UID, because another object may have had the same name.
+async fn events_of(session: &Session, kinds: &Kinds, kind: &Kind, object: &Value) -> Result<Vec<Value>> {
+    let field_selector = Some(events::field_selector_for(kind, print::name(object)));
+    let filter = Filter { field_selector, ..Filter::default() };
+    let listed =
+        ListQuery { kind: kinds.find("events")?, name: None, filter: &filter, representation: Representation::Object };
+    let mut found = ignore_forbidden(session.list(&listed).await)?.map(|result| result.items).unwrap_or_default();
+    let uid = text(object, "/metadata/uid");
+    found.retain(|event| events::is_in_group(kind, event) && ["", uid].contains(&text(event, "/involvedObject/uid")));
+    events::sort(&mut found);
+    Ok(found)
+}
+
+/// Turns a permission error into `None`, so that data the user may not read is left out.
+pub(in crate::commands) fn ignore_forbidden<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if client::has_code(&error, Code::PermissionDenied) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Returns the diagnosis of a pod from its own status, without further requests.
+pub(in crate::commands) fn quick_status(pod: &Value) -> String {
+    pod::explain(&PodContext::from_pod(pod)).explanation
+}

@@ -1,0 +1,144 @@
+//! Implements `xebec check`: tests whether this machine can be a master or a worker. `install` and `dev` run the same
+//! checks before they change anything.
+//!
+//! The checks are in the node agent (`node_info::host_check`). This module selects them by role and settings, and
+//! prints the findings.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Result, ensure};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use xebec_model::networking::family::Family;
+use xebec_node_agent::AgentConfig;
+use xebec_node_agent::node_info::host_check::{self, Finding, Status};
+
+use crate::args::{AgentArguments, CheckArguments, CheckOutput, Output, ServerArguments};
+use crate::daemon;
+use crate::install::{self, InstallRoot, Role};
+use crate::settings::host;
+use crate::{print, settings};
+
+/// Collects the preflight checks of a machine.
+#[derive(Default)]
+pub(crate) struct Checks {
+    findings: Vec<Finding>,
+    /// Masters that must be reachable.
+    masters: Vec<String>,
+}
+
+pub(crate) async fn run(arguments: &CheckArguments) -> Result<ExitCode> {
+    let root = InstallRoot::new(None);
+    let installed: Vec<Role> = Role::ALL.into_iter().filter(|role| install::is_installed(&root, *role)).collect();
+    let role_is_unknown = arguments.role.is_none() && installed.is_empty();
+    let is_wanted =
+        |role| arguments.role.map_or(role_is_unknown || installed.contains(&role), |name| role == name.into());
+    let file = |role: Role| {
+        let installed_file = Some(root.at(install::settings_file(&root, role))).filter(|_| installed.contains(&role));
+        arguments.config.clone().or(installed_file)
+    };
+    let mut checks = Checks::default();
+    if is_wanted(Role::Server) {
+        checks.server(read(file(Role::Server))?)?;
+    }
+    if role_is_unknown {
+        // The machine may be intended as a worker only, so master failures are just warnings.
+        checks.findings = checks.findings.into_iter().map(Finding::into_warning).collect();
+    }
+    if is_wanted(Role::Agent) {
+        let settings: AgentArguments = read(file(Role::Agent))?;
+        let data_dir = arguments.data_dir.clone().or(settings.data_dir.clone());
+        let path = if installed.contains(&Role::Agent) { install::service_path() } else { host_check::search_path() };
+        checks.agent(AgentArguments { data_dir, ..settings }, &path).await?;
+    }
+    if !arguments.server.is_empty() {
+        checks.masters.clone_from(&arguments.server);
+    }
+    let findings = checks.finish().await;
+    let passed = !findings.iter().any(Finding::is_failure);
+    print::out(&match arguments.output {
+        CheckOutput::Json => print::document(&json!({"passed": passed, "checks": findings}), Output::Json)?,
+        CheckOutput::Text => findings.iter().map(|finding| format_finding(finding) + "\n").collect(),
+    })?;
+    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn read<S: DeserializeOwned + Default>(file: Option<PathBuf>) -> Result<S> {
+    Ok(file.as_deref().map(settings::read).transpose()?.unwrap_or_default())
+}
+
+impl Checks {
+    /// Adds the checks for a master with these settings.
+    pub(crate) fn server(&mut self, settings: ServerArguments) -> Result<()> {
+        self.masters.extend(settings.server.clone());
+        // The checks need neither the join settings nor the advertise address, and either may still be missing.
+        let advertise_address = Some("127.0.0.1".to_owned());
+        let settings = ServerArguments { server: None, token: None, token_file: None, advertise_address, ..settings };
+        self.listeners(&daemon::server::config(settings)?, "server");
+        Ok(())
+    }
+
+    /// Adds the port checks for a master that runs as `xebec COMMAND`.
+    pub(crate) fn listeners(&mut self, config: &xebec_control_plane::server::ServerConfig, command: &str) {
+        let ports = [(config.listen, "--listen"), (config.peer_listen, "--peer-listen")];
+        self.findings.extend(ports.map(|(address, flag)| host_check::tcp_port(address, flag, command)));
+    }
+
+    /// Adds the checks for an agent with these settings that looks up binaries in `path`.
+    pub(crate) async fn agent(&mut self, mut settings: AgentArguments, path: &[PathBuf]) -> Result<()> {
+        if settings.node_address.is_none() && host::default_address(Family::V4).is_err() {
+            let finding = Finding::failed(
+                "address",
+                "there is no default route",
+                "set the node's IP address with --node-address",
+            );
+            self.findings.push(finding.into_warning());
+            settings.node_address = Some("127.0.0.1".to_owned());
+        }
+        let config = daemon::agent::config(AgentArguments { token: None, token_file: None, ..settings })?;
+        self.node(&config, path, "agent").await;
+        self.masters.extend(host_check::known_masters(&config));
+        Ok(())
+    }
+
+    /// Adds the checks for a node that runs as `xebec COMMAND`.
+    pub(crate) async fn node(&mut self, config: &AgentConfig, path: &[PathBuf], command: &str) {
+        self.findings.extend(host_check::node(config, path).await);
+        self.findings.extend(host_check::node_ports(config, command));
+    }
+
+    /// Returns the masters that this machine must reach.
+    pub(crate) fn masters(&self) -> &[String] {
+        &self.masters
+    }
+
+    /// Runs the clock and master connectivity checks, and returns all findings.
+    async fn finish(&self) -> Vec<Finding> {
+        [self.findings.clone(), vec![host_check::clock()], host_check::masters(&self.masters).await].concat()
+    }
+
+    /// Prints warnings and failures, and returns an error if a check failed. An unreachable master is only a warning,
+    /// because it may be installed later.
+    pub(crate) async fn require(&self) -> Result<()> {
+        let tolerate_unreachable_master =
+            |finding: Finding| if finding.is_unreachable_master() { finding.into_warning() } else { finding };
+        let findings: Vec<Finding> = self.finish().await.into_iter().map(tolerate_unreachable_master).collect();
+        findings
+            .iter()
+            .filter(|finding| finding.status != Status::Passed)
+            .for_each(|finding| print::note(&format_finding(finding)));
+        ensure!(!findings.iter().any(Finding::is_failure), "this machine failed the checks above");
+        Ok(())
+    }
+}
+
+fn format_finding(Finding { check, status, message, remedy }: &Finding) -> String {
+    let word = match status {
+        Status::Passed => "ok",
+        Status::Warning => "warning",
+        Status::Failed => "FAILED",
+    };
+    let remedy = if remedy.is_empty() { String::new() } else { format!("\n{:21}To fix it: {remedy}", "") };
+    print::escape(&format!("{word:9}{check:12}{message}{remedy}")).into_owned()
+}

@@ -1,0 +1,33 @@
+//! Rolling update: deletes pods of older templates, highest ordinal first, so that they are recreated from the latest
+//! one.
+
+use super::scale::delete;
+use super::set::StatefulSetContext;
+use crate::action::Action;
+use crate::state::replica::Replica;
+
+/// Deletes as many old pods as `maxUnavailable` allows, counting those that are already unavailable. Old pods that are
+/// not ready are deleted first and do not count against the budget. A ready pod serves traffic even before
+/// `minReadySeconds` has passed, so it waits for its turn.
+pub(super) fn advance(set: &StatefulSetContext<'_>) -> Vec<Action> {
+    if set.updates_on_delete() {
+        return Vec::new();
+    }
+    let is_old = |(ordinal, pod): &(i64, &Replica<'_>)| {
+        pod.is_active() && set.gets_latest(*ordinal) && !set.revisions.is_latest(pod.entry)
+    };
+    let old = set.desired_pods().rev().filter(is_old).map(|(_, pod)| pod);
+    let (ready, unready): (Vec<&Replica<'_>>, Vec<&Replica<'_>>) = old.partition(|pod| pod.info.ready);
+    let required = usize::try_from(set.replicas() - set.max_unavailable()).unwrap_or(0);
+    let available = set.desired_pods().filter(|(_, pod)| set.is_available(pod)).count();
+    let only_ready = ready.iter().filter(|pod| !set.is_available(pod)).count();
+    let budget = (available + only_ready).saturating_sub(required);
+    let mut spare = available.saturating_sub(required);
+    let leaves_enough_available = |pod: &&Replica<'_>| {
+        let remaining = spare.checked_sub(usize::from(set.is_available(pod)));
+        spare = remaining.unwrap_or(0);
+        remaining.is_some()
+    };
+    let due = ready.into_iter().take(budget).take_while(leaves_enough_available);
+    unready.into_iter().chain(due).map(|pod| delete(set, pod)).collect()
+}

@@ -1,0 +1,6 @@
+//! Scenarios for the authentication and authorization controllers.
+
+mod cluster_role_aggregation;
+mod service_account_tokens;
+
+use super::*;

@@ -1,0 +1,6 @@
+//! Scenarios for the deletion controllers.
+
+mod crd_deletion;
+mod garbage_collection;
+
+use super::*;

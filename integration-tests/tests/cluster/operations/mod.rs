@@ -1,0 +1,6 @@
+//! Scenarios for operating a cluster: installation, restarts, pod churn and routine events on nodes.
+
+pub(crate) mod install;
+pub(crate) mod ordinary_events;
+pub(crate) mod pod_churn;
+pub(crate) mod rolling_restart;

@@ -1,0 +1,6 @@
+//! Scenarios for credentials: join tokens, certificate renewal, CA rotation and pod certificates.
+
+pub(crate) mod bad_join_token;
+pub(crate) mod ca_rotation;
+pub(crate) mod certificate_renewal;
+pub(crate) mod pod_certificates;

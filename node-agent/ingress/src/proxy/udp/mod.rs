@@ -1,0 +1,4 @@
+//! UDP forwarding for Gateways.
+
+pub(super) mod datagrams;
+pub(super) mod flows;

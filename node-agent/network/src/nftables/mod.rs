@@ -1,0 +1,9 @@
+//! Writes the agent's nftables tables and their standby copies, restores them after changes by other processes, and
+//! opens host firewalls to pod traffic.
+
+pub(crate) mod firewall;
+pub(crate) mod generation;
+pub(crate) mod ruleset;
+pub(crate) mod standby;
+pub(crate) mod standby_pipes;
+pub(crate) mod tables;

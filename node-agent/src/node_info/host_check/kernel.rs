@@ -1,0 +1,131 @@
+//! Checks that the kernel supports the pod network, by creating its devices and loading rules in an empty network
+//! namespace. The kernel loads modules on demand, as it would for the real network.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use netlink_packet_route::link::LinkMessage;
+use nix::sched::CloneFlags;
+use rtnetlink::{Handle, LinkVeth, LinkVxlan};
+use xebec_node_network::NetworkScope;
+use xebec_node_plan::network::routes::{OVERLAY_ID, OVERLAY_PORT};
+
+use super::{Finding, run_isolated};
+
+/// Without this the agent cannot start its network at all.
+pub(super) const NFTABLES: &str = "nftables";
+const MODULES_HINT: &str =
+    "after a kernel upgrade, reboot first; Ubuntu on a Raspberry Pi may need linux-modules-extra-raspi";
+
+/// One rule for each kernel module that the node's rules need.
+const RULES: &str = "table ip xebec-check {
+	chain translate {
+		type nat hook prerouting priority -100; policy accept;
+		meta mark set numgen random mod 2 offset 1
+		fib daddr type local dnat ip to 192.0.2.1
+	}
+	chain leave {
+		type nat hook postrouting priority 100; policy accept;
+		ct status dnat masquerade
+	}
+	chain refuse {
+		type filter hook forward priority 0; policy accept;
+		ip daddr 192.0.2.1 limit rate over 1/second reject
+	}
+}
+";
+
+/// Tests only what the agent sets up itself; CNI plugins have their own requirements.
+pub(super) async fn check(scope: NetworkScope, nft: Option<PathBuf>) -> Vec<Finding> {
+    if scope == NetworkScope::Nothing {
+        return Vec::new();
+    }
+    run_isolated("network", CloneFlags::CLONE_NEWNET, move || {
+        let devices = if scope == NetworkScope::All { devices() } else { Ok(Vec::new()) };
+        let mut findings = devices.unwrap_or_else(|error| vec![Finding::untested("network", error)]);
+        findings.push(nftables(nft, RULES));
+        findings
+    })
+    .await
+}
+
+fn devices() -> std::io::Result<Vec<Finding>> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let (connection, handle, _) = rtnetlink::new_connection()?;
+        tokio::spawn(connection);
+        let veth = device(&handle, "veth", LinkVeth::new("check0", "check1").build()).await;
+        let vxlan = device(&handle, "vxlan", LinkVxlan::new("check2", OVERLAY_ID).port(OVERLAY_PORT).build()).await;
+        Ok(vec![veth, vxlan])
+    })
+}
+
+async fn device(handle: &Handle, kind: &'static str, message: LinkMessage) -> Finding {
+    match handle.link().add(message).execute().await {
+        Ok(()) => Finding::passed(kind, "devices can be created"),
+        Err(rtnetlink::Error::NetlinkError(error)) if error.raw_code() == -libc::EOPNOTSUPP => Finding::failed(
+            kind,
+            format!("the kernel does not support {kind} devices"),
+            format!("`modprobe {kind}`; {MODULES_HINT}"),
+        ),
+        Err(error) => Finding::untested(kind, error),
+    }
+}
+
+/// The child process inherits the network namespace of this thread.
+fn nftables(nft: Option<PathBuf>, rules: &str) -> Finding {
+    let Some(nft) = nft else {
+        return Finding::failed(NFTABLES, "nft was not found in PATH", "install the package nftables");
+    };
+    match load(&nft, rules) {
+        Ok(output) if output.status.success() => {
+            Finding::passed(NFTABLES, "rules with NAT and conntrack can be loaded")
+        }
+        Ok(output) if output.status.code().is_none() => Finding::untested(NFTABLES, "nft was killed"),
+        Ok(output) => {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let lines: Vec<&str> = errors.lines().take(2).map(str::trim).collect();
+            let modules =
+                "nf_tables nft_chain_nat nft_nat nft_masq nft_ct nft_fib_ipv4 nft_limit nft_numgen nft_reject_ipv4";
+            let message = format!("nft cannot load rules: {}", lines.join(": "));
+            Finding::failed(NFTABLES, message, format!("`modprobe -a {modules}`; {MODULES_HINT}"))
+        }
+        Err(error) => Finding::untested(NFTABLES, error),
+    }
+}
+
+fn load(nft: &Path, rules: &str) -> std::io::Result<Output> {
+    let mut command = Command::new(nft);
+    let mut child =
+        command.args(["-f", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    // The rules fit in the pipe buffer. If nft exits without reading them, its exit status reports the error.
+    child.stdin.take().map(|mut input| input.write_all(rules.as_bytes())).unwrap_or(Ok(())).unwrap_or_default();
+    child.wait_with_output()
+}
+
+#[cfg(test)]
+mod tests {
+    use netlink_packet_route::link::InfoKind;
+    use rtnetlink::{LinkMessageBuilder, LinkUnspec};
+
+    use super::*;
+
+    async fn unknown_device() -> Finding {
+        let (connection, handle, _) = rtnetlink::new_connection().unwrap();
+        tokio::spawn(connection);
+        let link = LinkMessageBuilder::<LinkUnspec>::new_with_info_kind(InfoKind::Other("nosuch".into()));
+        device(&handle, "nosuch", link.name("check0".to_owned()).build()).await
+    }
+
+    #[tokio::test]
+    async fn missing_kernel_feature_fails_with_a_remedy() {
+        let findings = run_isolated("network", CloneFlags::CLONE_NEWNET, || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            vec![runtime.block_on(unknown_device()), nftables(Some("nft".into()), "add rule ip nosuch nosuch accept\n")]
+        });
+        let remedy = if nix::unistd::geteuid().is_root() { "modprobe" } else { "root" };
+        for finding in findings.await {
+            assert!(finding.is_failure() && finding.remedy.contains(remedy), "{finding:?}");
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! Information about the node: its Node object, its conditions and its resource usage.
+
+mod boot;
+mod conditions;
+pub mod host_check;
+mod images;
+mod node_object;
+mod runtime;
+
+pub(crate) use boot::record_boot_id;
+pub(crate) use conditions::apply_unrepaired_limits;
+pub use conditions::{Health, conditions, encryption_condition, network_condition};
+pub use images::{node_images, shared_images};
+pub(crate) use node_object::node_ref;
+pub use node_object::{allocatable, node_object, usable};
+pub use runtime::RuntimeHealth;

@@ -1,0 +1,21 @@
+//! Controls which tests run in parallel: timing-sensitive tests get the machine to themselves.
+
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+static MACHINE: RwLock<()> = RwLock::new(());
+
+/// Takes the lock for a test that can run in parallel with others.
+pub(crate) fn shared() -> RwLockReadGuard<'static, ()> {
+    MACHINE.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Takes the lock for a test that asserts time limits.
+pub(crate) fn exclusive() -> RwLockWriteGuard<'static, ()> {
+    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns a test's iteration count: the value of `variable` if set, else `thorough` in CI and `quick` elsewhere.
+pub(crate) fn iterations(variable: &str, quick: usize, thorough: usize) -> usize {
+    let default = if std::env::var("CI").is_ok_and(|value| value == "true") { thorough } else { quick };
+    std::env::var(variable).map_or(default, |text| text.parse().expect("the variable is a number"))
+}
