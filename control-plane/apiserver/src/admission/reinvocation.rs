@@ -12,7 +12,7 @@ pub struct ReinvocationContext<T> {
     is_reinvocation: bool,
     /// The mutators that have run and allow reinvocation.
     reinvocable: BTreeSet<usize>,
-    /// The subset of `had` after which the object was changed.
+    /// The subset of `reinvocable` after which the object was changed.
     pending: BTreeSet<usize>,
 }
 
