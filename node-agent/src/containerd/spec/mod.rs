@@ -7,21 +7,26 @@
 //! The result is JSON, because seccomp profiles and CDI edits from the node's files are added to it afterwards. They
 //! may contain fields and names that the runtime supports but `oci_spec` would drop or reject.
 
+mod devices;
+mod host_bounds;
+
 use std::collections::{BTreeSet, HashMap};
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use nix::sys::statvfs::{FsFlags, statvfs};
 use oci_spec::runtime::{
     self as oci, Capabilities, Capability, Linux, LinuxCapabilities, LinuxCpu, LinuxDevice, LinuxDeviceCgroup,
-    LinuxDeviceType, LinuxIdMapping, LinuxIdMappingBuilder, LinuxMemory, LinuxNamespace, LinuxNamespaceType,
-    LinuxResources, Process, Root, Spec,
+    LinuxIdMapping, LinuxIdMappingBuilder, LinuxMemory, LinuxNamespace, LinuxNamespaceType, LinuxResources, Process,
+    Root, Spec,
 };
 use serde_json::{Value, json};
 use xebec_node_plan::pod::pid_namespace::ProcessNamespace;
 use xebec_node_plan::sandbox::user_range::IDS_PER_POD;
 
-use super::runtime::{ContainerSpec, Device, Mount, PodUserNamespace, RuntimeError};
+pub(super) use self::devices::{device_node, host_devices};
+use self::devices::{device_rule, devices_below, oci_device};
+pub(super) use self::host_bounds::HostBounds;
+use super::runtime::{ContainerSpec, Mount, PodUserNamespace, RuntimeError};
 use super::users::User;
 
 /// The annotation that makes the containers of a pod share one runc shim.
@@ -51,20 +56,6 @@ const CPU_SYSFS: &str = "/sys/devices/system/cpu";
 
 /// Kernel paths that are read-only in containers.
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
-
-/// What this process can grant to containers. Requesting more makes container creation fail, so specs are clamped to
-/// it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HostBounds {
-    /// Capability names.
-    pub(super) capabilities: BTreeSet<String>,
-    /// The lowest OOM score adjustment that can be set.
-    pub(super) oom_score_adj: i32,
-    /// Whether the node uses only cgroup v2.
-    pub(super) unified_cgroups: bool,
-    /// Whether the kernel supports cgroup swap limits.
-    pub(super) swap_limits: bool,
-}
 
 /// Returns the OCI spec. `volumes` are the mounts for the volumes that the image declares.
 pub(super) fn oci_spec(
@@ -333,169 +324,14 @@ pub(super) fn memory(bytes: i64, bounds: &HostBounds) -> Value {
     json!(memory_limit(bytes, bounds))
 }
 
-fn oci_device(device: &Device) -> LinuxDevice {
-    let (uid, gid) = device.owner;
-    let mut entry = LinuxDevice::default();
-    entry
-        .set_path(PathBuf::from(&device.path))
-        .set_typ(LinuxDeviceType::B)
-        .set_major(device_number(device.major))
-        .set_minor(device_number(device.minor))
-        .set_file_mode(Some(device.mode))
-        .set_uid(Some(uid))
-        .set_gid(Some(gid));
-    entry
-}
-
-/// Returns the device cgroup rule for a device assigned to the container.
-fn device_rule(device: &Device) -> LinuxDeviceCgroup {
-    let access = if device.read_only { "rm" } else { "rwm" };
-    let mut rule = LinuxDeviceCgroup::default();
-    rule.set_allow(true)
-        .set_typ(Some(LinuxDeviceType::B))
-        .set_major(Some(device_number(device.major)))
-        .set_minor(Some(device_number(device.minor)))
-        .set_access(Some(access.to_owned()));
-    rule
-}
-
-fn device_number(number: u64) -> i64 {
-    i64::try_from(number).expect("the kernel's major and minor numbers have at most 32 bits")
-}
-
-/// Returns the devices in a directory of the node and its subdirectories, except those that are created per container.
-fn devices_below(directory: &Path) -> Vec<LinuxDevice> {
-    const PER_CONTAINER: [&str; 6] = ["pts", "shm", "mqueue", "fd", "console", "ptmx"];
-    let Ok(entries) = std::fs::read_dir(directory) else { return Vec::new() };
-    let named = entries
-        .flatten()
-        .filter(|entry| !PER_CONTAINER.iter().any(|per_container| entry.file_name() == *per_container));
-    named.flat_map(|entry| entry_devices(&entry)).collect()
-}
-
-/// Returns [`devices_below`] as JSON.
-pub(super) fn host_devices(directory: &Path) -> Vec<Value> {
-    devices_below(directory).iter().map(|device| json!(device)).collect()
-}
-
-fn entry_devices(entry: &std::fs::DirEntry) -> Vec<LinuxDevice> {
-    match entry.metadata() {
-        Ok(found) if found.is_dir() => devices_below(&entry.path()),
-        Ok(found) => host_device(&entry.path(), &found).into_iter().collect(),
-        Err(_) => Vec::new(),
-    }
-}
-
-/// Returns the OCI entry for a host device, or `None` if the file is not a device.
-fn host_device(path: &Path, found: &std::fs::Metadata) -> Option<LinuxDevice> {
-    let kind = found.file_type();
-    let kind = match (kind.is_char_device(), kind.is_block_device()) {
-        (true, _) => LinuxDeviceType::C,
-        (_, true) => LinuxDeviceType::B,
-        _ => return None,
-    };
-    let mut device = LinuxDevice::default();
-    device
-        .set_path(path.to_owned())
-        .set_typ(kind)
-        .set_major(device_number(nix::sys::stat::major(found.rdev())))
-        .set_minor(device_number(nix::sys::stat::minor(found.rdev())))
-        .set_file_mode(Some(found.mode() & 0o777))
-        .set_uid(Some(found.uid()))
-        .set_gid(Some(found.gid()));
-    Some(device)
-}
-
-/// Returns [`host_device`] as JSON.
-pub(super) fn device_node(path: &Path, found: &std::fs::Metadata) -> Option<Value> {
-    host_device(path, found).map(|device| json!(device))
-}
-
-impl HostBounds {
-    /// Reads this process's bounds from /proc.
-    pub(super) fn of_this_process() -> HostBounds {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let mask = |name: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(name));
-            line.and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok()).unwrap_or(0)
-        };
-        let agent_score = std::fs::read_to_string("/proc/self/oom_score_adj").unwrap_or_default();
-        let agent_score = agent_score.trim().parse().unwrap_or(0);
-        HostBounds {
-            capabilities: capability_names(mask("CapBnd:") & mask("CapPrm:")),
-            oom_score_adj: if mask("CapEff:") & (1 << SYS_RESOURCE) == 0 { agent_score } else { -1000 },
-            unified_cgroups: Path::new("/sys/fs/cgroup/cgroup.controllers").exists(),
-            swap_limits: has_swap_limits(),
-        }
-    }
-}
-
-fn has_swap_limits() -> bool {
-    let agent_cgroup = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let agent_cgroup = agent_cgroup.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
-    let root = Path::new("/sys/fs/cgroup");
-    root.join("memory/memory.memsw.limit_in_bytes").exists() || root.join(agent_cgroup).join("memory.swap.max").exists()
-}
-
-const SYS_RESOURCE: u32 = 24;
-
-/// Capability names, indexed by their kernel number.
-const CAPABILITY_NAMES: [&str; 41] = [
-    "CHOWN",
-    "DAC_OVERRIDE",
-    "DAC_READ_SEARCH",
-    "FOWNER",
-    "FSETID",
-    "KILL",
-    "SETGID",
-    "SETUID",
-    "SETPCAP",
-    "LINUX_IMMUTABLE",
-    "NET_BIND_SERVICE",
-    "NET_BROADCAST",
-    "NET_ADMIN",
-    "NET_RAW",
-    "IPC_LOCK",
-    "IPC_OWNER",
-    "SYS_MODULE",
-    "SYS_RAWIO",
-    "SYS_CHROOT",
-    "SYS_PTRACE",
-    "SYS_PACCT",
-    "SYS_ADMIN",
-    "SYS_BOOT",
-    "SYS_NICE",
-    "SYS_RESOURCE",
-    "SYS_TIME",
-    "SYS_TTY_CONFIG",
-    "MKNOD",
-    "LEASE",
-    "AUDIT_WRITE",
-    "AUDIT_CONTROL",
-    "SETFCAP",
-    "MAC_OVERRIDE",
-    "MAC_ADMIN",
-    "SYSLOG",
-    "WAKE_ALARM",
-    "BLOCK_SUSPEND",
-    "AUDIT_READ",
-    "PERFMON",
-    "BPF",
-    "CHECKPOINT_RESTORE",
-];
-
-fn capability_names(mask: u64) -> BTreeSet<String> {
-    let held = CAPABILITY_NAMES.iter().enumerate().filter(|(number, _)| mask & (1 << number) != 0);
-    held.map(|(_, name)| format!("CAP_{name}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::ffi::OsStrExt;
 
     use xebec_node_plan::sandbox::user_range::UserRange;
 
-    use super::super::runtime::NamespacePaths;
+    use super::super::runtime::{Device, NamespacePaths};
+    use super::host_bounds::capability_names;
     use super::*;
 
     fn all_capabilities() -> HostBounds {
