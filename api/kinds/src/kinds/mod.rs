@@ -54,7 +54,7 @@ pub use review::{
 };
 pub use runtime_class::RUNTIME_CLASS;
 pub use storage::*;
-use xebec_model::kinds::{self as descriptors, CORE_GROUP, KindDescriptor};
+use xebec_model::kinds::{self as descriptors, KindDescriptor};
 
 use crate::kind::Kind;
 
@@ -155,8 +155,7 @@ pub fn row_of(descriptor: &KindDescriptor) -> Option<&'static Kind> {
 
 /// Looks up a built-in kind by an object's `apiVersion` and `kind`.
 pub fn find_api_version(api_version: &str, kind: &str) -> Option<&'static Kind> {
-    let (group, version) = api_version.split_once('/').unwrap_or((CORE_GROUP, api_version));
-    find_kind(group, version, kind)
+    row_of(descriptors::find_api_version(api_version, kind)?)
 }
 
 /// Resolves a user-supplied resource name to a built-in kind. Accepts a plural, singular, kind or short name in any

@@ -16,6 +16,8 @@ pub const CONTROLLER: &str = "xebec.io/ingress";
 pub const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 /// The label on the proxy's pods in `kube-system`.
 pub const PROXY_LABEL: (&str, &str) = ("app.kubernetes.io/name", "xebec-ingress");
+/// The name of the proxy's ClusterRole, and of the Role in each namespace that lets it read Secrets.
+pub const PROXY_ROLE: &str = "system:ingress";
 /// The port of a proxy pod's status endpoint.
 pub const PROXY_STATUS_PORT: u16 = 8081;
 const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";

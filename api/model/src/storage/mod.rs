@@ -36,6 +36,11 @@ pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 /// `true`, or the time since which an unready node has still had the volume in use.
 pub const UNNEEDED: &str = "xebec.dev/unneeded";
 
+/// Finalizers that admission adds and a controller removes, so that an object in use is not deleted.
+pub const CLAIM_PROTECTION: &str = "kubernetes.io/pvc-protection";
+pub const VOLUME_PROTECTION: &str = "kubernetes.io/pv-protection";
+pub const ATTRIBUTES_CLASS_PROTECTION: &str = "kubernetes.io/vac-protection";
+
 /// The legacy annotation that preceded `storageClassName`.
 const LEGACY_CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 /// The volume mode of raw block devices. All other claims and volumes are file systems.

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use xebec_model::storage::{ATTRIBUTES_CLASS_PROTECTION, CLAIM_PROTECTION, VOLUME_PROTECTION};
+
 use crate::action::Outcome;
 use crate::key::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
@@ -14,9 +16,9 @@ use crate::state::{ClusterState, Entry, PodInfo, Transition, attributes_classes}
 /// Returns the protection finalizer for a resource, if it has one.
 pub fn finalizer(resource: Resource) -> Option<&'static str> {
     match resource {
-        Resource::CLAIMS => Some("kubernetes.io/pvc-protection"),
-        Resource::VOLUMES => Some("kubernetes.io/pv-protection"),
-        Resource::ATTRIBUTES_CLASSES => Some("kubernetes.io/vac-protection"),
+        Resource::CLAIMS => Some(CLAIM_PROTECTION),
+        Resource::VOLUMES => Some(VOLUME_PROTECTION),
+        Resource::ATTRIBUTES_CLASSES => Some(ATTRIBUTES_CLASS_PROTECTION),
         _ => None,
     }
 }

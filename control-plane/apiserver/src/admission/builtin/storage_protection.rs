@@ -5,6 +5,7 @@ use serde_json::json;
 use xebec_kinds::Kind;
 use xebec_kinds::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VOLUME_ATTRIBUTES_CLASS};
 use xebec_model::Status;
+use xebec_model::storage::{ATTRIBUTES_CLASS_PROTECTION, CLAIM_PROTECTION, VOLUME_PROTECTION};
 use xebec_model::value::list;
 
 use crate::admission::{Admission, AdmissionRequest, Operation};
@@ -32,9 +33,9 @@ impl Admission for StorageProtection {
 /// Returns the protection finalizer of a kind, if it has one.
 fn finalizer(kind: &Kind) -> Option<&'static str> {
     let finalizers = [
-        (&PERSISTENT_VOLUME_CLAIM, "kubernetes.io/pvc-protection"),
-        (&PERSISTENT_VOLUME, "kubernetes.io/pv-protection"),
-        (&VOLUME_ATTRIBUTES_CLASS, "kubernetes.io/vac-protection"),
+        (&PERSISTENT_VOLUME_CLAIM, CLAIM_PROTECTION),
+        (&PERSISTENT_VOLUME, VOLUME_PROTECTION),
+        (&VOLUME_ATTRIBUTES_CLASS, ATTRIBUTES_CLASS_PROTECTION),
     ];
     let is_kind = |protected: &Kind| (protected.group, protected.plural) == (kind.group, kind.plural);
     finalizers.into_iter().find(|(protected, _)| is_kind(protected)).map(|(_, finalizer)| finalizer)

@@ -29,7 +29,7 @@ const MONITORING: [&str; 8] =
 const AUTHORIZATION: &str = "authorization.k8s.io";
 const AUTHENTICATION: &str = "authentication.k8s.io";
 /// The ClusterRole of the ingress proxy.
-const INGRESS_ROLE: &str = "system:ingress";
+const INGRESS_ROLE: &str = xebec_model::networking::ingress_class::PROXY_ROLE;
 
 /// All default ClusterRoles, then the ClusterRoleBindings.
 pub fn objects() -> Vec<Value> {

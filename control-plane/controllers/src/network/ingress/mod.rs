@@ -31,7 +31,7 @@ use crate::state::{ClusterState, Entry};
 /// and 443.
 pub const PRIORITY_CLASS: &str = "xebec-ingress";
 /// The name of the proxy's ClusterRole, and of the Role in each namespace that lets it read Secrets.
-pub const ROLE: &str = "system:ingress";
+pub const ROLE: &str = xebec_model::networking::ingress_class::PROXY_ROLE;
 
 /// The source of these controllers' events.
 const COMPONENT: &str = "ingress-controller";
