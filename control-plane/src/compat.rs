@@ -143,6 +143,7 @@ pub mod fairness {
         pub use xebec_apiserver::flow_control::defaults::*;
     }
 }
+#[cfg(feature = "fuzzing")]
 #[deprecated(note = "use `xebec_apiserver::fuzzing`")]
 pub use xebec_apiserver::fuzzing;
 #[deprecated(note = "use `xebec_apiserver::metrics`")]

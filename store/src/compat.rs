@@ -1,6 +1,5 @@
 //! Deprecated aliases that keep renamed and moved exports working.
 
-use std::path::Path;
 use std::time::Duration;
 
 #[deprecated(note = "use `DirLock`")]
@@ -13,7 +12,6 @@ pub use crate::KeyUsage as Usage;
 pub use crate::RebuildOptions as Rebuild;
 #[deprecated(note = "use `StateSummary`")]
 pub use crate::StateSummary as Summary;
-use crate::testing::MemoryDisk;
 use crate::{HashReport, Member, SlowLog, StoreStatus};
 #[deprecated(note = "use `xebec_store::environment`")]
 pub mod world {
@@ -47,9 +45,10 @@ impl StoreStatus {
     }
 }
 
-impl MemoryDisk {
+#[cfg(feature = "testing")]
+impl crate::testing::MemoryDisk {
     #[deprecated(note = "use `truncate`")]
-    pub fn cut_off(&self, path: &Path, length: usize) {
+    pub fn cut_off(&self, path: &std::path::Path, length: usize) {
         self.truncate(path, length)
     }
 }
