@@ -16,7 +16,7 @@ use xebec_model::Status;
 use xebec_model::networking::family::Cidrs;
 use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::node_down::Message;
-use xebec_proto::v1::{HeardNodes, OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted};
+use xebec_proto::v1::{HeardNodes, OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted, open_stream};
 
 use super::images::ImagePeers;
 use super::liveness::{Liveness, NodeLiveness, NodeUsageReport, ReportedCertificate};
@@ -30,9 +30,11 @@ use crate::throttle::Throttle;
 
 /// Capacity of the projector's command queue. Senders wait when it is full.
 const COMMAND_QUEUE_CAPACITY: usize = 64;
-/// How long after startup a master waits for a node that has no session. Agents reconnect after at most 3 s, and
-/// connecting may take 5 s.
+/// How long after startup, or after a session has ended, a master waits for a node that has no session. Agents
+/// reconnect after at most 3 s, and connecting may take 5 s.
 const RECONNECT_GRACE: Duration = Duration::from_secs(8);
+/// An agent dials once for each request and gives up after this time, even if its session survives.
+const STREAM_RESEND_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Information about this master and its cluster that is sent to agents.
 #[derive(Debug, Clone)]
@@ -205,16 +207,39 @@ impl NodeHub {
         self.shared.liveness.usage(Instant::now())
     }
 
-    /// Returns a node's outbox. Waits briefly if this master has just started, since it serves users before the agents
-    /// have reconnected.
-    async fn outbox(&self, node: &str, deadline: Instant) -> Result<Outbox, Status> {
-        let (mut changed, end) = (self.changed(), deadline.min(self.started + RECONNECT_GRACE));
+    /// Returns until when a new stream waits for a node that has no session. A master serves users before the agents
+    /// have connected, and while one replaces its session.
+    fn reconnect_deadline(&self, node: &str, open: &OpenStream) -> Instant {
+        let last_connected = match open.kind {
+            // The caller of a webhook or an aggregated API can try an endpoint on another node instead.
+            Some(open_stream::Kind::Dial(_)) => None,
+            _ => self.shared.liveness.last_connected(node, Instant::now()),
+        };
+        last_connected.unwrap_or(self.started) + RECONNECT_GRACE
+    }
+
+    /// Returns the outbox of a node's live session, waiting for one until `deadline`.
+    async fn outbox(&self, node: &str, deadline: Instant) -> Option<Outbox> {
+        let mut changed = self.changed();
         loop {
-            if let Some(outbox) = self.shared.sessions.outbox(node) {
-                return Ok(outbox);
+            if let Some(outbox) = self.shared.sessions.outbox(node).filter(|outbox| !outbox.has_ended()) {
+                return Some(outbox);
             }
-            if Instant::now() >= end || tokio::time::timeout_at(end, changed.changed()).await.is_err() {
-                return Err(Status::service_unavailable(format!("node {node} has no session with this master")));
+            if Instant::now() >= deadline || tokio::time::timeout_at(deadline, changed.changed()).await.is_err() {
+                return None;
+            }
+        }
+    }
+
+    /// Requests a stream periodically and on each new session, because the request or the agent's dial can be lost. No
+    /// command runs twice: an agent starts it only after its dial is accepted, and a stream id is accepted once.
+    async fn request_stream(&self, node: &str, open: &OpenStream, deadline: Instant) {
+        while let Some(outbox) = self.outbox(node, deadline).await {
+            outbox.send(vec![Message::OpenStream(open.clone())]);
+            tokio::select! {
+                () = outbox.ended() => {}
+                () = tokio::time::sleep(STREAM_RESEND_INTERVAL) => {}
+                () = tokio::time::sleep_until(deadline) => return,
             }
         }
     }
@@ -223,13 +248,17 @@ impl NodeHub {
 #[async_trait]
 impl NodeStreams for NodeHub {
     async fn open(&self, node: &str, mut open: OpenStream, deadline: Instant) -> Result<NodeStream, Status> {
-        let outbox = self.outbox(node, deadline).await?;
+        if self.outbox(node, deadline.min(self.reconnect_deadline(node, &open))).await.is_none() {
+            return Err(Status::service_unavailable(format!("node {node} has no session with this master")));
+        }
         open.stream_id = uuid::Uuid::new_v4().to_string();
         let (mut request, stream) = self.shared.pending_streams.register(node, &open.stream_id);
-        outbox.send(vec![Message::OpenStream(open)]);
-        match tokio::time::timeout_at(deadline, &mut request.dialled).await {
-            Ok(Ok(())) => Ok(stream),
-            Ok(Err(_)) | Err(_) => Err(Status::timeout(format!("node {node} did not open the stream in time"))),
+        tokio::select! {
+            biased;
+            Ok(()) = &mut request.dialled => Ok(stream),
+            () = self.request_stream(node, &open, deadline) => {
+                Err(Status::timeout(format!("node {node} did not open the stream in time")))
+            }
         }
     }
 }

@@ -76,6 +76,7 @@ struct NodeHealth {
     is_late: bool,
     /// The current session. A later session of the same node replaces it.
     session: Option<u64>,
+    disconnected_at: Option<Instant>,
     usage: Option<(NodeUsage, Instant)>,
     /// The last request for detailed usage sent on this session, and when.
     usage_request: Option<(UsageWanted, Instant)>,
@@ -116,8 +117,15 @@ impl Liveness {
     /// Records a new session of the node.
     pub(super) fn connected(&self, node: &str, session: u64, now: Instant) {
         let session = Some(session);
-        let health =
-            NodeHealth { last_seen: now, is_late: false, session, usage: None, usage_request: None, certificate: None };
+        let health = NodeHealth {
+            last_seen: now,
+            is_late: false,
+            session,
+            disconnected_at: None,
+            usage: None,
+            usage_request: None,
+            certificate: None,
+        };
         let mut nodes = self.lock();
         nodes.health.insert(node.to_owned(), health);
         nodes.applied.set(node, 0);
@@ -126,14 +134,20 @@ impl Liveness {
     }
 
     /// Records the end of a session. A newer session of the same node is unaffected.
-    pub(super) fn disconnected(&self, node: &str, session: u64) {
+    pub(super) fn disconnected(&self, node: &str, session: u64, now: Instant) {
         let nodes = &mut *self.lock();
         if let Some(health) = nodes.health.get_mut(node).filter(|health| health.session == Some(session)) {
             health.session = None;
+            health.disconnected_at = Some(now);
             nodes.applied.remove(node);
             self.more_applied.notify_one();
         }
         self.wake();
+    }
+
+    /// Returns when the node last had a session with this master, which is `now` if it still has one.
+    pub(super) fn last_connected(&self, node: &str, now: Instant) -> Option<Instant> {
+        self.lock().health.get(node).map(|health| health.disconnected_at.unwrap_or(now))
     }
 
     /// Records that a message was received from the node.
@@ -304,7 +318,7 @@ mod tests {
         assert!(!woken());
         liveness.mark_seen("n1", seconds(start, 6));
         assert!(woken());
-        liveness.disconnected("n1", 1);
+        liveness.disconnected("n1", 1, Instant::now());
         assert!(woken());
         assert!(!liveness.list()[0].connected);
     }
@@ -314,7 +328,7 @@ mod tests {
         let (liveness, now) = (Liveness::new(HeartbeatInterval::default()), Instant::now());
         liveness.connected("n1", 1, now);
         liveness.connected("n1", 2, now);
-        liveness.disconnected("n1", 1);
+        liveness.disconnected("n1", 1, Instant::now());
         assert!(liveness.list()[0].connected);
     }
 
@@ -348,7 +362,7 @@ mod tests {
         assert!(!woken(), "an older session does not affect this one");
         liveness.mark_late("n2", 2);
         assert!(woken());
-        liveness.disconnected("n1", 1);
+        liveness.disconnected("n1", 1, Instant::now());
         assert!(woken());
     }
 
@@ -379,7 +393,7 @@ mod tests {
             ReportedCertificate { validity, sha256: [7; 32], authority: None, trusted, tokens_renewed: false };
         assert_eq!(certificate, expected);
         liveness.set_certificate("n1", certificate);
-        liveness.disconnected("n1", 1);
+        liveness.disconnected("n1", 1, Instant::now());
         assert_eq!((liveness.certificate("n1"), liveness.certificate("n2")), (Some(certificate), None));
         liveness.connected("n1", 2, now);
         assert_eq!(liveness.certificate("n1"), None, "the new session has reported no certificate");

@@ -56,6 +56,10 @@ impl Outbox {
         self.cancel.cancel();
     }
 
+    pub(super) fn has_ended(&self) -> bool {
+        self.cancel.is_cancelled() || self.queue.is_closed()
+    }
+
     /// Waits until the session is closed or the agent disconnects.
     pub(super) async fn ended(&self) {
         tokio::select! {

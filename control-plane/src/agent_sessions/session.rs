@@ -189,7 +189,7 @@ impl Drop for Session {
         self.subscribing.iter().for_each(JoinHandle::abort);
         self.outbox.close();
         self.shared.sessions.end(&self.node, self.id);
-        self.shared.liveness.disconnected(&self.node, self.id);
+        self.shared.liveness.disconnected(&self.node, self.id, Instant::now());
         self.shared.images.forget(&self.node, self.id);
         tracing::info!(node = self.node, id = self.id, "node agent disconnected");
     }

@@ -160,7 +160,11 @@ fn stream_frame(frame: Frame) -> StreamFrame {
 async fn serve_stream(open: OpenStream, mut client: NodesClient<Channel>, ports: Ports) {
     let (up, frames) = mpsc::channel(8);
     up.send(StreamFrame { stream_id: open.stream_id, frame: None }).await.unwrap();
-    let mut down = client.stream(ReceiverStream::new(frames)).await.unwrap().into_inner();
+    let mut down = match client.stream(ReceiverStream::new(frames)).await {
+        // The master resent its request, and accepted the other dial.
+        Err(status) if status.code() == tonic::Code::NotFound => return,
+        dialled => dialled.unwrap().into_inner(),
+    };
     let Some(Kind::Dial(dial)) = open.kind else { panic!("the fake node supports only dial streams") };
     let connected = match ports.get(&(open.pod, dial.port)) {
         Some(port) => TcpStream::connect(("127.0.0.1", *port)).await.map_err(|error| error.to_string()),
