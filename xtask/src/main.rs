@@ -226,6 +226,8 @@ fn check() -> Result<()> {
     tidy::run()?;
     deny::run()?;
     book::run()?;
+    // The binary as users build it: `--workspace` and test targets enable features that an installation lacks.
+    cargo::step("product lints", &["clippy", "--package", "xebec", "--", "-D", "warnings"])?;
     cargo::step("lints", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
     // `--all-targets` omits a test target that `cargo test` does not build by default.
     cargo::step("simulation lints", &["clippy", "--workspace", "--test", "sim", "--", "-D", "warnings"])?;
