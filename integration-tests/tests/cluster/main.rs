@@ -94,6 +94,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "operations::ordinary_events", run: operations::ordinary_events::run },
     Scenario { name: "failures::worker_lost", run: failures::worker_lost::run },
     Scenario { name: "network::load_balancer_failover", run: network::load_balancer_failover::run },
+    Scenario { name: "failures::address_lost", run: failures::address_lost::run },
 ];
 
 /// Skipped in CI unless selected by name, because building its kubectl takes minutes.

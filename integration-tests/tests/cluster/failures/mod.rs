@@ -1,5 +1,6 @@
 //! Scenarios that kill containers, agents, masters or whole workers, and check that the cluster recovers.
 
+pub(crate) mod address_lost;
 pub(crate) mod agent_killed;
 pub(crate) mod container_killed;
 pub(crate) mod leader_killed;

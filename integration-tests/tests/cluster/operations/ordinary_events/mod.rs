@@ -17,6 +17,8 @@ use xebec_integration_tests::hosts::Host;
 use xebec_integration_tests::load::shop_traffic::ShopTraffic;
 use xebec_integration_tests::{shop, wait};
 
+use crate::failures::address_lost::without_address;
+
 const NAMESPACE: &str = "ordinary";
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The time within which a node must restore what another process removed.
@@ -217,17 +219,8 @@ fn partition_workers_from_leader(cluster: &Cluster) -> Result<()> {
     nft(leader, "delete table ip hidden").map(drop)
 }
 
-/// Removes a node's address as systemd-networkd does when a link loses its carrier. networkd restores only its own
-/// address and default route.
 fn remove_address(cluster: &Cluster, load: &mut ShopTraffic) -> Result<()> {
-    let Host { namespace, address, .. } = &cluster.workers[1].host;
-    let gateway = cluster.plan.machine_addresses().next().context("the hosts have no gateway")?;
-    load.outage(|| {
-        command::run_line(&format!("ip -n {namespace} address delete {address}/24 dev eth0"))?;
-        sleep(Duration::from_secs(1));
-        command::run_line(&format!("ip -n {namespace} address add {address}/24 dev eth0"))?;
-        command::run_line(&format!("ip -n {namespace} route replace default via {gateway}")).map(drop)
-    })?;
+    load.outage(|| without_address(cluster, &cluster.workers[1].host, || sleep(Duration::from_secs(1))))?;
     let shop_pods = shop::server_pods(&cluster.client())?;
     wait::until("the client pod to reach every shop pod", REPAIR_TIMEOUT, || {
         let mut addresses = shop_pods.iter().filter_map(|shop_pod| shop_pod["status"]["podIP"].as_str());
