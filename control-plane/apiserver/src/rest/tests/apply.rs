@@ -187,8 +187,8 @@ async fn status_and_scale_are_applied_through_their_subresources() {
     let scale = |replicas: u32| {
         json!({ "apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": { "name": "d" }, "spec": { "replicas": replicas } }).to_string()
     };
-    let (code, status) = s.apply(&format!("{DEPLOYMENT}/scale"), "fieldManager=scaler", scale(5)).await;
-    assert_eq!((code, &status["details"]["causes"][0]["field"]), (409, &json!(".spec.replicas")), "{status}");
+    let (code, conflict) = s.apply(&format!("{DEPLOYMENT}/scale"), "fieldManager=scaler", scale(5)).await;
+    assert_eq!((code, &conflict["details"]["causes"][0]["field"]), (409, &json!(".spec.replicas")), "{conflict}");
     let (code, scaled) = s.apply(&format!("{DEPLOYMENT}/scale"), "fieldManager=scaler&force=true", scale(5)).await;
     assert_eq!((code, &scaled["kind"], &scaled["spec"]["replicas"]), (200, &json!("Scale"), &json!(5)));
     let owners = s.owners(DEPLOYMENT).await;
@@ -198,7 +198,9 @@ async fn status_and_scale_are_applied_through_their_subresources() {
     );
     assert!(owners.contains(&r#"scaler Apply scale: {"f:spec":{"f:replicas":{}}}"#.to_owned()), "{owners:?}");
     assert_eq!(s.apply(DEPLOYMENT, "fieldManager=me", deployment(2)).await.0, 409);
-    assert_eq!(s.apply(&format!("{DEPLOYMENT}x/status"), "fieldManager=me", status.to_string()).await.0, 400);
+    let (code, misnamed) = s.apply(&format!("{DEPLOYMENT}x/status"), "fieldManager=me", status.to_string()).await;
+    let message = "the name of the object (d) does not match the name on the URL (dx)";
+    assert_eq!((code, &misnamed["message"]), (400, &json!(message)));
     let absent = deployment(1).replace("\"name\":\"d\"", "\"name\":\"dx\"");
     assert_eq!(s.apply(&format!("{DEPLOYMENT}x/status"), "fieldManager=me", absent).await.0, 404);
 }
