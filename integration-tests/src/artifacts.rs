@@ -77,7 +77,11 @@ pub fn xebec_from_sources(sources: &Path, target: &Path, profile: Profile) -> Re
     let mut command = Command::new("cargo");
     command.current_dir(sources).env_remove("RUSTUP_TOOLCHAIN");
     let target = target.display().to_string();
-    let arguments = ["build", "--locked", "--package", "xebec", "--bin", "xebec", "--target-dir", &target];
+    // c5888d15 compiles only with the features that its whole workspace enables.
+    let commit = crate::command::run("git", &["-C", &sources.display().to_string(), "rev-parse", "HEAD"]);
+    let selection =
+        if commit.is_ok_and(|commit| commit.starts_with("c5888d15")) { "--workspace" } else { "--package=xebec" };
+    let arguments = ["build", "--locked", selection, "--bin", "xebec", "--target-dir", &target];
     // 8f60ec3c was packaged with the settings in this file.
     let settings = ["--config", ".cargo/release.toml"];
     let has_settings = profile == Profile::Release && sources.join(settings[1]).exists();
