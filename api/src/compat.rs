@@ -260,8 +260,18 @@ pub mod quota {
     pub use crate::assembled::count_quota as count;
     #[deprecated(note = "use `xebec_model::quota::charge`")]
     pub mod charge {
+        use serde_json::Value;
+        use xebec_model::KindDescriptor;
         pub use xebec_model::quota::charge::QuotaError as QuotaRefusal;
         pub use xebec_model::quota::charge::*;
+
+        /// Computes the status of a quota. Accepts both `Kind`s and `KindDescriptor`s.
+        pub fn count<'a>(
+            quota: &Value,
+            objects: impl Iterator<Item = (&'a (impl AsRef<KindDescriptor> + 'a), Value)>,
+        ) -> Value {
+            xebec_model::quota::count(quota, objects.map(|(kind, object)| (kind.as_ref(), object)))
+        }
     }
     #[deprecated(note = "use `xebec_model::quota::usage`")]
     pub mod usage {
@@ -445,3 +455,20 @@ pub mod validation {
 pub use xebec_model::encoding::yaml;
 #[deprecated(note = "use `xebec_model::value`")]
 pub use xebec_model::value;
+
+#[cfg(test)]
+#[allow(deprecated)]
+mod tests {
+    use serde_json::json;
+
+    use super::kinds::SECRET;
+    use super::quota::charge::count;
+
+    #[test]
+    fn quota_counts_kinds_and_descriptors() {
+        let quota = json!({"spec": {"hard": {"secrets": "5"}}});
+        let status = json!({"hard": {"secrets": "5"}, "used": {"secrets": "1"}});
+        assert_eq!(count(&quota, [(&SECRET, json!({}))].into_iter()), status);
+        assert_eq!(count(&quota, [(SECRET.descriptor, json!({}))].into_iter()), status);
+    }
+}

@@ -111,9 +111,68 @@ pub mod facts {
     pub use xebec_node_host::processes;
 }
 #[deprecated(note = "use `xebec_node_client`")]
+#[allow(deprecated, reason = "the items of this module refer to one another")]
 pub mod link {
+    use std::sync::Arc;
+
+    use async_trait::async_trait;
+    use k8s_openapi::api::core::v1::Node;
+    use rustls::ClientConfig;
+    use serde_json::Value;
+    use tokio::sync::{mpsc, watch};
+    use xebec_kinds::Kind;
     pub use xebec_node_client::*;
     pub use xebec_node_client::{PodTokenRequest as TokenAsked, RequestedUsage as WantedUsage};
+
+    /// Like [`xebec_node_client::Objects`], but takes a [`Kind`].
+    #[async_trait]
+    pub trait Objects: Send + Sync {
+        async fn get(&self, kind: &'static Kind, namespace: &str, name: &str) -> Result<Value, CallError>;
+        async fn create(&self, kind: &'static Kind, namespace: &str, object: &Value) -> Result<Value, CallError>;
+    }
+
+    #[async_trait]
+    impl Objects for Arc<dyn xebec_node_client::Objects> {
+        async fn get(&self, kind: &'static Kind, namespace: &str, name: &str) -> Result<Value, CallError> {
+            self.as_ref().get(kind.descriptor, namespace, name).await
+        }
+
+        async fn create(&self, kind: &'static Kind, namespace: &str, object: &Value) -> Result<Value, CallError> {
+            self.as_ref().create(kind.descriptor, namespace, object).await
+        }
+    }
+
+    /// Like [`xebec_node_client::Link`], with this module's [`Objects`].
+    pub struct Link {
+        pub cluster: Cluster,
+        pub uplink: Uplink,
+        pub work: mpsc::Receiver<Work>,
+        pub network: mpsc::Receiver<NetworkUpdate>,
+        pub tokens: Arc<dyn TokenIssuer>,
+        pub objects: Arc<dyn Objects>,
+        pub anonymous: AnonymousDialer,
+        pub finder: Arc<dyn ImageFinder>,
+        pub tls: watch::Receiver<Arc<ClientConfig>>,
+        pub guard: LinkGuard,
+    }
+
+    impl Link {
+        pub fn start(membership: Membership, node: &Node) -> Link {
+            let link = xebec_node_client::Link::start(membership, node);
+            Link {
+                cluster: link.cluster,
+                uplink: link.uplink,
+                work: link.work,
+                network: link.network,
+                tokens: link.tokens,
+                objects: Arc::new(link.objects),
+                anonymous: link.anonymous,
+                finder: link.finder,
+                tls: link.tls,
+                guard: link.guard,
+            }
+        }
+    }
 }
 #[deprecated(note = "use `xebec_node_network`")]
 pub mod network {
@@ -495,5 +554,44 @@ impl Containerd {
     #[deprecated(note = "use `delete_namespace`")]
     pub async fn leave(&self) -> Result<(), crate::containerd::RuntimeError> {
         self.delete_namespace().await
+    }
+}
+
+#[cfg(test)]
+#[allow(deprecated)]
+mod tests {
+    use std::sync::Arc;
+
+    use async_trait::async_trait;
+    use serde_json::{Value, json};
+    use xebec_kinds::kinds::POD;
+    use xebec_model::KindDescriptor;
+
+    use super::link::{CallError, Objects};
+
+    struct Echo;
+
+    #[async_trait]
+    impl xebec_node_client::Objects for Echo {
+        async fn get(&self, kind: &'static KindDescriptor, namespace: &str, name: &str) -> Result<Value, CallError> {
+            Ok(json!(["get", kind.plural, namespace, name]))
+        }
+
+        async fn create(
+            &self,
+            kind: &'static KindDescriptor,
+            namespace: &str,
+            object: &Value,
+        ) -> Result<Value, CallError> {
+            Ok(json!(["create", kind.plural, namespace, object]))
+        }
+    }
+
+    #[tokio::test]
+    async fn requests_with_a_kind_reach_the_client() {
+        let client: Arc<dyn xebec_node_client::Objects> = Arc::new(Echo);
+        let objects: Arc<dyn Objects> = Arc::new(client);
+        assert_eq!(objects.get(&POD, "shop", "web").await.unwrap(), json!(["get", "pods", "shop", "web"]));
+        assert_eq!(objects.create(&POD, "shop", &json!({})).await.unwrap(), json!(["create", "pods", "shop", {}]));
     }
 }

@@ -93,7 +93,7 @@ pub struct AgentConfig {
     pub shutdown_periods: ShutdownPeriods,
     /// A directory or single file of static pod manifests, which run even without masters.
     pub pod_manifest_path: Option<PathBuf>,
-    /// Defaults and validates static pods. Without it, every manifest is rejected.
+    /// Defaults and validates static pods. If unset, the API server's rules apply.
     pub pod_validator: Option<&'static dyn PodValidator>,
     /// The DNS server for pods. Defaults to the cluster DNS, which this agent serves on its node.
     pub cluster_dns: Option<IpAddr>,

@@ -1,4 +1,4 @@
-//! Offers the defaults and validation of pods to the agent and the scheduler, which do not depend on this crate.
+//! Offers the defaults and validation of pods to the agent and the scheduler.
 
 use k8s_openapi::api::core::v1::{NodeAffinity, TopologySpreadConstraint};
 use serde_json::Value;

@@ -1,7 +1,6 @@
 //! The current set of kinds, as the controllers see it.
 //!
-//! Reading a CRD needs its structural schema, which is in `xebec-kinds`. The controllers do not depend on that crate,
-//! so the control plane passes them its catalogue through this trait.
+//! Reading a CRD needs its structural schema, which is in `xebec-kinds`. That crate implements the trait.
 
 use serde_json::Value;
 

@@ -4,9 +4,8 @@
 //! the built-in kinds ([`kinds`]), selectors, API errors ([`Status`]), and helpers for pods, nodes, Services and
 //! volumes. It is pure: no clock, randomness or I/O. Callers pass the time in.
 //!
-//! Architecture invariant: defaults, validation and schemas are in `xebec-kinds`, so that changing them rebuilds
-//! neither the agent, the scheduler nor the controllers. Where these need them, the caller passes in a
-//! [`pod::PodValidator`] or a [`catalogue::KindCatalogue`].
+//! Defaults, validation and schemas are in `xebec-kinds`, which implements [`pod::PodValidator`] and
+//! [`catalogue::KindCatalogue`].
 
 // Modules in layers, lowest first: each uses only earlier groups.
 

@@ -4,22 +4,12 @@ use std::time::Duration;
 
 use xebec_gateway::Rejection;
 use xebec_model::StringMap;
-use xebec_model::catalogue::BuiltinKinds;
 use xebec_model::selectors::LabelSelector;
 
 use crate::state::{
     ActionFailure, MetricQuery, MetricResult, ObjectInfo, PodUsage, RouteInfo, ScaleTarget, ZoneBucket,
 };
 use crate::{ClockReading, Entry, ObjectEvent, ObjectRef, Outcome, Resource};
-use crate::{ClusterState, Settings};
-
-impl ClusterState {
-    /// Returns an empty state that knows only the built-in kinds.
-    #[deprecated(note = "use `ClusterState::with_catalogue`, which also handles custom resources")]
-    pub fn new(settings: Settings) -> Self {
-        Self::with_catalogue(settings, Box::new(BuiltinKinds))
-    }
-}
 
 #[deprecated(note = "use `ClockReading`")]
 pub use crate::ClockReading as Moment;

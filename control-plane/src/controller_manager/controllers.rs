@@ -60,7 +60,7 @@ impl<'a> Controllers<'a> {
             deps,
             term: term.clone(),
             uptime: Uptime::new(Instant::now(), settings.node_monitor_grace),
-            state: ClusterState::with_catalogue(settings, Box::new(xebec_kinds::Catalogue::default())),
+            state: ClusterState::new(settings),
             queue: Queue::default(),
             monitor: NodeMonitor::default(),
             metrics: MetricsPoller::new(deps.aggregator.clone()),

@@ -455,6 +455,20 @@ pub mod shutdown {
 pub mod static_pods {
     pub use crate::node::static_pods::*;
     pub use crate::node::static_pods::{FileStamp as Stamp, ManifestFiles as Files, StaticPodAction as Step};
+    #[deprecated(note = "use `xebec_node_plan::node::static_pods::manifest`")]
+    pub mod manifest {
+        use k8s_openapi::api::core::v1::Pod;
+        use serde_json::Value;
+        use xebec_kinds::ApiPodValidator;
+        use xebec_model::Status;
+
+        pub use crate::node::static_pods::manifest::*;
+
+        /// Parses a manifest with the API server's defaults and validation.
+        pub fn read(object: Value, node: &str) -> Result<(Pod, Vec<String>), Status> {
+            crate::node::static_pods::manifest::read(object, node, &ApiPodValidator)
+        }
+    }
 }
 #[deprecated(note = "use `xebec_node_plan::resources::swap`")]
 pub use crate::resources::swap;
@@ -1306,5 +1320,24 @@ impl<'a> ConfigTable<'a> {
     #[deprecated(note = "use `error`")]
     pub fn wrong(&self, key: &str, problem: &str) -> ConfigError {
         self.error(key, problem)
+    }
+}
+
+#[cfg(test)]
+#[allow(deprecated)]
+mod tests {
+    use serde_json::json;
+
+    use super::static_pods::manifest::read;
+
+    #[test]
+    fn manifest_is_defaulted_and_validated_without_a_validator() {
+        let manifest = |container: &str| {
+            json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"},
+                "spec": {"containers": [{"name": container, "image": "i"}]}})
+        };
+        let (pod, _) = read(manifest("c"), "n1").unwrap();
+        assert_eq!(pod.spec.unwrap().restart_policy.as_deref(), Some("Always"));
+        assert!(read(manifest("not a name"), "n1").unwrap_err().message.contains("spec.containers[0].name"));
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use xebec_kinds::ApiPodValidator;
 use xebec_model::Status;
 use xebec_model::encoding::decode;
 use xebec_model::pod::PodValidator;
@@ -34,7 +35,7 @@ const MAX_MANIFEST_BYTES: u64 = decode::MAX_BYTES as u64 + 1;
 
 pub(crate) struct StaticPods {
     node_name: String,
-    validator: Option<&'static dyn PodValidator>,
+    validator: &'static dyn PodValidator,
     manifest_path: Option<PathBuf>,
     shutting_down: watch::Receiver<bool>,
     uplink: Uplink,
@@ -61,7 +62,7 @@ impl StaticPods {
             ManifestFiles::of(present.filter_map(|(desired, observed)| Some((observed.file?, desired.pod.clone()))));
         StaticPods {
             node_name: config.node_name.clone(),
-            validator: config.pod_validator,
+            validator: config.pod_validator.unwrap_or(&ApiPodValidator),
             manifest_path: config.pod_manifest_path.clone(),
             shutting_down,
             uplink,
@@ -200,8 +201,7 @@ fn stamp(metadata: &std::fs::Metadata) -> FileStamp {
 }
 
 /// Parses a manifest. Comments and the order of fields do not affect the pod's identity.
-fn read(file: &Path, node: &str, validator: Option<&dyn PodValidator>) -> Result<(Pod, Vec<String>), Status> {
-    let validator = validator.ok_or_else(|| Status::bad_request("static pods need AgentConfig::pod_validator"))?;
+fn read(file: &Path, node: &str, validator: &dyn PodValidator) -> Result<(Pod, Vec<String>), Status> {
     let mut text = Vec::new();
     let read = File::open(file).and_then(|file| file.take(MAX_MANIFEST_BYTES).read_to_end(&mut text));
     read.map_err(|error| Status::bad_request(error.to_string()))?;

@@ -67,6 +67,7 @@ const TABLE: [Member; 34] = [
     Member { forbidden: PRODUCT, ..member("xebec-integration-tests", 1) },
     pure("xebec-corefile", 2),
     pure("xebec-gateway", 2),
+    pure("xebec-kinds", 2),
     member("xebec-cli-input", 2),
     pure("xebec-scheduler", 3),
     pure("xebec-controllers", 3),
@@ -76,8 +77,6 @@ const TABLE: [Member; 34] = [
     without_store("xebec-node-client", 4),
     without_store("xebec-node-network", 5),
     without_store("xebec-node-agent", 6),
-    // Above the agent, the scheduler and the controllers, so that editing a validation rule recompiles none of them.
-    pure("xebec-kinds", 7),
     member("xebec-apiserver", 8),
     member("xebec-kustomize", 8),
     member("xebec-control-plane", 9),
@@ -196,8 +195,6 @@ mod tests {
         check("xebec-model", "xebec-cel", true);
         check("xebec-cel", "xebec-model", false);
         check("xebec-integration-tests", "xebec-model", false);
-        for name in ["xebec-node-agent", "xebec-scheduler", "xebec-controllers"] {
-            check(name, "xebec-kinds", false);
-        }
+        check("xebec-model", "xebec-kinds", false);
     }
 }

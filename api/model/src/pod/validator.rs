@@ -1,8 +1,7 @@
 //! The API server's rules for pods, for components that read pod specs which the API server has not seen: static pod
 //! manifests and scheduler profiles.
 //!
-//! The rules are in `xebec-kinds`. The agent and the scheduler receive them through this trait, so that they do not
-//! depend on that crate.
+//! The rules are in `xebec-kinds`, which implements the trait.
 
 use std::fmt::Debug;
 

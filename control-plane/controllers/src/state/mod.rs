@@ -4,6 +4,7 @@
 //! stored with the object. Indexes are updated incrementally and never rebuilt.
 
 mod buckets;
+mod catalogue;
 mod change;
 pub(crate) mod daemons;
 mod deleted_pods;
@@ -30,6 +31,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalogue::KnownKinds;
+pub use catalogue::StateCatalogue;
 pub use change::{ObjectChange, Transition};
 use daemons::DaemonSetIndex;
 pub(crate) use daemons::{DaemonNode, DaemonNodes, NodeGroup, agent_version, agent_version_changed};
@@ -110,7 +113,7 @@ pub(crate) enum Isolation {
 /// The cluster's objects at one revision, with node heartbeats and metrics.
 pub struct ClusterState {
     settings: Settings,
-    catalogue: Box<dyn KindCatalogue>,
+    catalogue: KnownKinds,
     objects: BTreeMap<ObjectRef, Arc<Entry>>,
     index: Index,
     daemons: DaemonSetIndex,
@@ -129,9 +132,16 @@ pub struct ClusterState {
 impl ClusterState {
     /// Returns an empty state. It keeps `catalogue` up to date with the CRDs that it sees.
     pub fn with_catalogue(settings: Settings, catalogue: Box<dyn KindCatalogue>) -> Self {
+        let mut state = Self::new(settings);
+        state.catalogue.replacement = Some(catalogue);
+        state
+    }
+
+    /// Returns an empty state, which knows the built-in kinds and those of the CRDs that it sees.
+    pub fn new(settings: Settings) -> Self {
         Self {
             settings,
-            catalogue,
+            catalogue: KnownKinds::default(),
             objects: BTreeMap::new(),
             index: Index::default(),
             daemons: DaemonSetIndex::default(),
@@ -282,8 +292,8 @@ impl ClusterState {
     }
 
     /// Returns the catalogue of known kinds.
-    pub fn catalogue(&self) -> &dyn KindCatalogue {
-        &*self.catalogue
+    pub fn catalogue(&self) -> &dyn StateCatalogue {
+        &self.catalogue
     }
 
     pub fn settings(&self) -> &Settings {

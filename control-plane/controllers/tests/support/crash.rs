@@ -94,7 +94,7 @@ impl Cluster {
 
     /// Starts a new leader, which rebuilds its state from the stored objects.
     pub fn elect_new_leader(&mut self) {
-        self.state = ClusterState::with_catalogue(settings(), Box::new(xebec_kinds::Catalogue::default()));
+        self.state = ClusterState::new(settings());
         self.due.clear();
         self.timers.clear();
         let stored = self.objects.iter().map(|(name, (object, revision))| ObjectChange {

@@ -78,7 +78,7 @@ pub struct Cluster {
 impl Cluster {
     pub fn new() -> Self {
         Self {
-            state: ClusterState::with_catalogue(settings(), Box::new(xebec_kinds::Catalogue::default())),
+            state: ClusterState::new(settings()),
             objects: BTreeMap::new(),
             revision: 1,
             now: 0,

@@ -81,7 +81,6 @@ impl NodeFixture {
                 .unwrap(),
             shutdown_periods: ShutdownPeriods::new(Duration::from_secs(30), Duration::ZERO),
             pod_manifest_path: Some(data_dir.join("manifests")),
-            pod_validator: Some(&xebec_kinds::ApiPodValidator),
             registries: no_registries(data_dir),
             ..AgentConfig::default()
         }
