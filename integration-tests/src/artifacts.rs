@@ -23,6 +23,8 @@ pub enum Profile {
 /// The environment variable that names a prebuilt binary for the scenarios to test.
 pub const BINARY_VARIABLE: &str = "XEBEC_TEST_BINARY";
 
+const DEV_BUILD: [&str; 4] = ["build", "--workspace", "--bin", "xebec"];
+
 /// The built binaries.
 #[derive(Clone, Debug)]
 pub struct Artifacts {
@@ -44,23 +46,23 @@ pub fn till(profile: Profile) -> Result<PathBuf> {
     cargo(profile, &["rustc", "--package", "till", "--bin", "till", "--target", &target], &static_link)
 }
 
-/// Builds only `xebec`. The dev build omits the allocator that busy masters need, which takes longer to build than
-/// everything else.
+/// Builds only `xebec`. The dev build is the one that `cargo test --workspace` produces.
 pub fn xebec(profile: Profile) -> Result<PathBuf> {
     match profile {
-        Profile::Dev => test_binary("xebec", &["build", "--workspace", "--bin", "xebec"]),
+        Profile::Dev => cargo(profile, &DEV_BUILD, &[]),
         Profile::Release => release_build(None),
     }
 }
 
-/// Builds a binary that only tests run. In CI it has already been built with the tests.
-fn test_binary(name: &str, build: &[&str]) -> Result<PathBuf> {
-    if !in_ci() {
-        return cargo(Profile::Dev, build, features(Profile::Dev));
+/// Builds both binaries for a trial. The dev build omits the allocator that busy masters need, which is the slowest
+/// dependency to build.
+pub fn build_for_trial(profile: Profile) -> Result<Artifacts> {
+    match profile {
+        Profile::Dev => {
+            Ok(Artifacts { xebec: cargo(profile, &DEV_BUILD, features(profile))?, till: Some(till(profile)?) })
+        }
+        Profile::Release => build(profile),
     }
-    let binaries = run_cargo(cargo_command(), Profile::Dev, &["test", "--workspace", "--no-run"], &[])?;
-    let named = binaries.into_iter().find(|binary| binary.file_name() == Some(name.as_ref()));
-    named.with_context(|| format!("the tests were built without {name}"))
 }
 
 /// Whether this runs in CI.
@@ -90,7 +92,7 @@ pub fn xebec_from_sources(sources: &Path, target: &Path, profile: Profile) -> Re
 
 /// Builds the example driver of this name, which runs in a pod. It shares dependencies with the dev build of `xebec`.
 pub fn driver(name: &str) -> Result<PathBuf> {
-    test_binary(name, &["build", "--workspace", "--example", name])
+    cargo(Profile::Dev, &["build", "--workspace", "--example", name], &[])
 }
 
 /// Builds the release `xebec`, for this machine or for another `target`.

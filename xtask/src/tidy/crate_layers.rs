@@ -48,7 +48,7 @@ const PRODUCT: &[&str] = &[
     "xebec-store",
 ];
 
-const TABLE: [Member; 34] = [
+const TABLE: [Member; 35] = [
     pure("xebec-backoff", 0),
     Member { forbidden: API, ..pure("xebec-cel", 0) },
     Member { forbidden: API, ..pure("xebec-go-template", 0) },
@@ -85,6 +85,7 @@ const TABLE: [Member; 34] = [
     Member { forbidden: API, ..member("xebec-sim", 11) },
     Member { forbidden: API, ..member("xebec-bench", 11) },
     member("xtask", 11),
+    member("xebec-features", 11),
     // Re-exports for users outside the workspace.
     pure("xebec-api", 12),
 ];

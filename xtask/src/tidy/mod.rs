@@ -6,6 +6,7 @@
 mod crate_layers;
 mod directory_size;
 mod exceptions;
+mod features;
 mod fuzz_imports;
 mod lengths;
 mod links;
@@ -34,9 +35,10 @@ pub(crate) struct Finding {
 /// A check over the whole source tree.
 type TidyRule = fn(&SourceTree) -> Result<Vec<Finding>>;
 
-const RULES: [TidyRule; 11] = [
+const RULES: [TidyRule; 12] = [
     crate_layers::check,
     directory_size::check,
+    features::check,
     fuzz_imports::check,
     lengths::check,
     links::check,

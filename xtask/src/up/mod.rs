@@ -31,7 +31,7 @@ pub(crate) fn run(profile: Profile, once: bool) -> Result<()> {
     );
     let progress = Progress::start();
     progress.step("building");
-    let artifacts = artifacts::build(profile)?;
+    let artifacts = artifacts::build_for_trial(profile)?;
     let signals = Signals::catch()?;
     let plan = plans::up();
     progress.step("creating hosts: network namespaces on a bridge");
