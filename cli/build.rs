@@ -14,12 +14,21 @@ fn main() {
 fn checked_out_commit() -> Option<String> {
     // An unpacked source archive may be inside an unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
+    if env::var("PROFILE").is_ok_and(|profile| profile == "release") {
+        rerun_on_commit();
+    } else {
+        // A commit alone must not recompile a debug build, so its record may lag until the CLI changes.
+        println!("cargo::rerun-if-changed=src");
+    }
+    git(&["rev-parse", "--short=12", "HEAD"])
+}
+
+fn rerun_on_commit() {
     // The reflog changes with every commit and checkout, even if the branch is a packed ref.
     let files = ["HEAD", "logs/HEAD"].into_iter().filter_map(|name| git(&["rev-parse", "--git-path", name]));
     for file in files.filter(|file| Path::new(file).exists()) {
         println!("cargo::rerun-if-changed={file}");
     }
-    git(&["rev-parse", "--short=12", "HEAD"])
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
