@@ -1,7 +1,7 @@
 //! Runs cargo commands as named, timed steps.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, ExitStatus};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -18,6 +18,24 @@ pub(crate) fn step(name: &str, arguments: &[&str]) -> Result<()> {
 /// Runs a step with additional environment variables.
 pub(crate) fn step_with_env(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<()> {
     run(name, arguments, environment)
+}
+
+/// Runs a step and returns its standard output.
+pub(crate) fn output(name: &str, arguments: &[&str]) -> Result<String> {
+    let mut text = String::new();
+    timed(name, arguments, |mut cargo| {
+        let output = cargo.stderr(Stdio::inherit()).output().context("start cargo")?;
+        text = String::from_utf8_lossy(&output.stdout).into_owned();
+        Ok(output.status)
+    })?;
+    Ok(text)
+}
+
+/// Lints every crate with its tests.
+pub(crate) fn lints() -> Result<()> {
+    step("lints", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
+    // `--all-targets` omits a test target that `cargo test` does not build by default.
+    step("simulation lints", &["clippy", "--workspace", "--test", "sim", "--", "-D", "warnings"])
 }
 
 /// Builds the documentation, treating broken links as errors.

@@ -26,6 +26,7 @@ mod runtimes;
 mod sim;
 mod upgrade;
 
+mod check;
 mod release_check;
 mod vm;
 
@@ -71,6 +72,8 @@ enum Command {
     },
     /// Clean up everything left behind by a killed `up` or test run
     Down,
+    /// Before a commit: format, lint and test the changed crates, lint their dependents, and run the named scenarios
+    Check(check::Options),
     /// Run setup, then verify with Debian's containerd and runc
     Test {
         /// Install packages without prompting
@@ -161,6 +164,7 @@ fn run(command: Command) -> Result<()> {
         Command::Setup { yes } => setup::run(yes).and_then(|()| setup::clients()),
         Command::Up { yes, release, once } => setup::run(yes).and_then(|()| up::run(profile(release), once)),
         Command::Down => up::down(),
+        Command::Check(options) => check::run(&options),
         Command::Test { yes } => setup::for_tests(yes).and_then(|()| verify()),
         Command::Verify { runtimes, no_runtimes, fuzz } => {
             verify()?;
@@ -228,9 +232,7 @@ fn check() -> Result<()> {
     book::run()?;
     // The binary as users build it: `--workspace` and test targets enable features that an installation lacks.
     cargo::step("product lints", &["clippy", "--package", "xebec", "--", "-D", "warnings"])?;
-    cargo::step("lints", &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
-    // `--all-targets` omits a test target that `cargo test` does not build by default.
-    cargo::step("simulation lints", &["clippy", "--workspace", "--test", "sim", "--", "-D", "warnings"])?;
+    cargo::lints()?;
     cargo::documentation()?;
     tests::build()
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use cargo_metadata::{MetadataCommand, TargetKind};
+use cargo_metadata::{MetadataCommand, Package, TargetKind};
 use xebec_integration_tests::artifacts::workspace;
 use xebec_integration_tests::skip;
 
@@ -19,7 +19,7 @@ pub(crate) const POD_TEST_ARGS: [&str; 6] = ["test", "--workspace", "--no-fail-f
 /// Enables the tests that run pods on a dedicated containerd. They need root.
 pub(crate) const REAL_CONTAINERD_ENV: [(&str, &str); 1] = [("XEBEC_REAL_CONTAINERD", "1")];
 
-/// Builds the tests of the whole workspace at once: a subset would resolve different features and be compiled again.
+/// Builds the tests of the whole workspace.
 pub(crate) fn build() -> Result<()> {
     cargo::step("build tests", &["test", "--workspace", "--no-run"])
 }
@@ -27,8 +27,8 @@ pub(crate) fn build() -> Result<()> {
 /// Runs all tests and prints the total that passed, because the last output of a step may be from a crate without
 /// tests.
 pub(crate) fn run() -> Result<()> {
-    let other_args = other_test_args()?;
-    let other_args: Vec<&str> = other_args.iter().map(String::as_str).collect();
+    let members = members()?;
+    let other_args = other_test_args(&["--workspace"], &test_targets(&members));
     let doc_tests = cargo::concurrent_test_step("doc tests", &["test", "--workspace", "--doc"], &[]);
     let passed = thread::scope(|scope| {
         let with_containers = scope.spawn(with_containers);
@@ -63,23 +63,49 @@ pub(crate) fn combine_results(steps: impl IntoIterator<Item = Result<usize>>) ->
     Ok(passed)
 }
 
+/// Runs the tests of some crates, except the scenarios, pod tests and simulation. Returns how many passed.
+pub(crate) fn run_for_crates(crates: &[&Package]) -> Result<usize> {
+    let mut selection = vec!["--package", "xebec-features"];
+    selection.extend(crates.iter().flat_map(|package| ["--package", package.name.as_str()]));
+    let targets = test_targets(crates.iter().copied());
+    let mut passed = 0;
+    if !targets.is_empty() {
+        passed += cargo::concurrent_test_step("tests", &other_test_args(&selection, &targets), &[])?;
+    }
+    if targets.contains(&"--lib") {
+        passed += cargo::concurrent_test_step("doc tests", &[&["test", "--doc"], selection.as_slice()].concat(), &[])?;
+    }
+    Ok(passed)
+}
+
+/// Returns the crates of the workspace.
+pub(crate) fn members() -> Result<Vec<Package>> {
+    let metadata = MetadataCommand::new().current_dir(workspace()).no_deps().exec();
+    Ok(metadata.context("list the crates with cargo metadata")?.packages)
+}
+
+pub(crate) fn scenario_names() -> Result<Vec<String>> {
+    let list = cargo::output("list scenarios", &[SCENARIO_ARGS.as_slice(), &["--", "--list"]].concat())?;
+    Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+}
+
 /// Returns the cargo arguments for all tests except the scenarios, pod tests, simulation and doc tests.
-fn other_test_args() -> Result<Vec<String>> {
-    let metadata = MetadataCommand::new()
-        .current_dir(workspace())
-        .no_deps()
-        .exec()
-        .context("list the test targets with cargo metadata")?;
-    let mut arguments = Vec::from(["test", "--workspace", "--no-fail-fast", "--lib", "--examples"].map(str::to_owned));
-    // By name, because `--bins` would include the fuzz targets.
-    let targets = metadata.packages.iter().flat_map(|package| &package.targets);
+fn other_test_args<'a>(selection: &[&'a str], targets: &[&'a str]) -> Vec<&'a str> {
+    [&["test", "--no-fail-fast"], selection, targets, &["--", "--skip", POD_TESTS]].concat()
+}
+
+/// Returns the flags that select the targets with tests. By name, because `--bins` would include the fuzz targets.
+fn test_targets<'a>(packages: impl IntoIterator<Item = &'a Package>) -> Vec<&'a str> {
+    let mut flags = Vec::new();
+    let targets = packages.into_iter().flat_map(|package| &package.targets);
     for target in targets.filter(|target| target.test && target.name != SCENARIOS) {
-        for (kind, flag) in [(TargetKind::Bin, "--bin"), (TargetKind::Test, "--test")] {
-            if target.kind.contains(&kind) {
-                arguments.extend([flag.to_owned(), target.name.clone()]);
-            }
+        match target.kind.as_slice() {
+            [TargetKind::Bin] => flags.extend(["--bin", &target.name]),
+            [TargetKind::Example] => flags.extend(["--example", &target.name]),
+            [TargetKind::Test] => flags.extend(["--test", &target.name]),
+            [TargetKind::Lib] if !flags.contains(&"--lib") => flags.push("--lib"),
+            _ => {}
         }
     }
-    arguments.extend(["--", "--skip", POD_TESTS].map(str::to_owned));
-    Ok(arguments)
+    flags
 }
