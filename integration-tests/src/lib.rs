@@ -32,6 +32,7 @@ pub mod mask;
 pub mod rest;
 
 pub mod artifacts;
+pub mod conda;
 pub mod hosts;
 pub mod images;
 

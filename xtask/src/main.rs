@@ -13,6 +13,8 @@ mod tests;
 mod tidy;
 mod up;
 
+mod tools;
+
 mod bench;
 mod book;
 mod churn;

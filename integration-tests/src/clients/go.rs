@@ -8,6 +8,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use super::packaged;
 use crate::artifacts::workspace;
 
 /// The oldest Go version that can build these releases.
@@ -22,11 +23,20 @@ pub(super) const KUBECTL_1_31: KubectlRelease = ("kubectl-1.31", "v1.31.14");
 
 /// Builds the clients for [`RELEASE`].
 pub(super) fn build(bin: &Path) -> Result<()> {
-    let packages = ["./kubectl", "./informer", "helm.sh/helm/v3/cmd/helm"];
+    let mut packages = vec!["./informer"];
+    if !packaged::kubectl(RELEASE, &bin.join("kubectl"))? {
+        packages.push("./kubectl");
+    }
+    if !packaged::helm(&bin.join("helm"))? {
+        packages.push("helm.sh/helm/v3/cmd/helm");
+    }
     compile(&compiler()?, &module(), RELEASE, bin, &packages)
 }
 
 pub(super) fn build_older_kubectl((name, release): KubectlRelease, bin: &Path) -> Result<()> {
+    if packaged::kubectl(release, &bin.join(name))? {
+        return Ok(());
+    }
     compile(&compiler()?, &sources().join(name), release, &bin.join(name), &["."])
 }
 

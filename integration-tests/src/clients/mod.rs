@@ -1,4 +1,4 @@
-//! Third-party clients, built from their published sources at pinned versions: three releases of kubectl, helm, and one
+//! Third-party clients, packaged or built from source at pinned versions: three releases of kubectl, helm, and one
 //! test client each for client-go, kube-rs and the Python client.
 //!
 //! The sources and pins are in `integration-tests/clients/`, and build output goes to `target/clients/`. An up-to-date
@@ -8,6 +8,7 @@
 pub(crate) mod go;
 mod identity;
 mod kube_rs;
+mod packaged;
 mod python;
 mod requests;
 
