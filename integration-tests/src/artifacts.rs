@@ -116,7 +116,7 @@ pub fn release_zigbuild(mut zigbuild: Command, target: &str) -> Result<PathBuf> 
 }
 
 /// Builds a binary of this workspace.
-fn cargo(profile: Profile, arguments: &[&str], rest: &[&str]) -> Result<PathBuf> {
+pub(crate) fn cargo(profile: Profile, arguments: &[&str], rest: &[&str]) -> Result<PathBuf> {
     last_executable(run_cargo(cargo_command(), profile, arguments, rest)?)
 }
 

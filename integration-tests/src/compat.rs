@@ -67,6 +67,8 @@ pub mod turnover {
 }
 
 pub(crate) mod deprecated_artifacts_aliases {
+    use std::path::{Path, PathBuf};
+
     #[deprecated(note = "use `release_build`")]
     pub use crate::artifacts::release_build as released;
     #[deprecated(note = "use `release_zigbuild`")]
@@ -75,6 +77,15 @@ pub(crate) mod deprecated_artifacts_aliases {
     pub use crate::artifacts::without_cargo_env as without_this_package;
     #[deprecated(note = "use `xebec_from_sources`")]
     pub use crate::artifacts::xebec_from_sources as xebec_of;
+    use crate::artifacts::{Profile, cargo};
+
+    /// Builds the release `xebec` with its symbols, and writes the linker's map to `map`.
+    #[deprecated(note = "use `release_build`")]
+    pub fn released_with_map(target: &str, map: &Path) -> anyhow::Result<PathBuf> {
+        let map = format!("-Clink-arg=-Wl,-Map={}", map.display());
+        let arguments = ["rustc", "--package", "xebec", "--bin", "xebec", "--target", target];
+        cargo(Profile::Release, &arguments, &["--", "-Cstrip=none", &map])
+    }
 }
 
 pub(crate) mod deprecated_cleanup_aliases {
