@@ -22,6 +22,7 @@ mod compatibility;
 mod conformance;
 mod deny;
 mod endurance;
+mod exports;
 mod package;
 mod programs;
 mod runtimes;
@@ -118,8 +119,11 @@ enum Command {
     Package(package::Options),
     /// Install the package on Debian under QEMU, and test it with systemd, cgroup v2, AppArmor, a reboot and a power cut
     Vm(vm::Options),
-    /// Run the scenarios, conformance tests, upgrades, runtimes and virtual machines on the packaged binary; resumes where it stopped
+    /// Check the exports, then run the scenarios, conformance tests, upgrades, runtimes and virtual machines on the
+    /// packaged binary; resumes where it stopped
     ReleaseCheck(release_check::Options),
+    /// Check with cargo-semver-checks that the crates still export what the last release did
+    Exports,
     /// Regenerate the API schema table after k8s-openapi or the supplement has changed
     Codegen,
     /// Regenerate docs/kubernetes-compatibility.md and its lists from upstream Kubernetes and from test coverage
@@ -185,6 +189,7 @@ fn run(command: Command) -> Result<()> {
         Command::Package(options) => package::run(&options),
         Command::Vm(options) => vm::run(&options),
         Command::ReleaseCheck(options) => release_check::run(&options),
+        Command::Exports => exports::run(),
         Command::Codegen => codegen::run(),
         Command::Compatibility { peer: true } => compatibility::compare_with_kube_apiserver(),
         Command::Compatibility { peer: false } => compatibility::run(),

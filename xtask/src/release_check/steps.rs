@@ -16,6 +16,7 @@ pub(super) struct CheckStep {
 
 #[derive(Debug)]
 enum Action {
+    Exports,
     Scenarios,
     /// An xtask command that takes the binary.
     OnBinary(String),
@@ -25,17 +26,21 @@ enum Action {
 
 impl CheckStep {
     pub(super) fn command(&self, package: &Path, binary: &Path) -> Result<Command> {
+        // Use /proc/self/exe instead of xtask's path, because a step's build may replace that file.
+        let mut xtask = Command::new("/proc/self/exe");
         let (arguments, flag, file) = match &self.action {
             Action::OnBinary(arguments) => (arguments, "--xebec", binary),
             Action::OnPackage(arguments) => (arguments, "--package", package),
+            Action::Exports => {
+                xtask.arg("exports");
+                return Ok(xtask);
+            }
             Action::Scenarios => {
                 let mut cargo = Command::new("cargo");
                 cargo.args(SCENARIO_ARGS).env(BINARY_VARIABLE, binary);
                 return Ok(cargo);
             }
         };
-        // Use /proc/self/exe instead of xtask's path, because a step's build may replace that file.
-        let mut xtask = Command::new("/proc/self/exe");
         xtask.args(arguments.split(' ')).arg("--yes").arg(flag).arg(file);
         Ok(xtask)
     }
@@ -56,6 +61,7 @@ pub(super) fn releases() -> Result<Vec<String>> {
 pub(super) fn all(releases: &[String]) -> Vec<CheckStep> {
     let step = |name: &str, action| CheckStep { name: name.to_owned(), action };
     let mut steps = vec![
+        step("exports", Action::Exports),
         step("scenarios", Action::Scenarios),
         step("conformance", Action::OnBinary("conformance".to_owned())),
         step("runtimes", Action::OnBinary("runtimes".to_owned())),
