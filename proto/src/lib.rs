@@ -4,7 +4,7 @@
 //!   [`session`] (heartbeat timeouts), [`datagrams`] (batched UDP), [`headers`] (hop-by-hop headers).
 //! - Certificates: [`tls`] (loading), [`verifier`] (custom verification), [`join`] (joining a cluster), [`member`]
 //!   (Raft member IDs), [`node_tls`] (TLS between nodes).
-//! - Errors and warnings: [`status`], [`causes`], [`warnings`].
+//! - Errors and warnings: [`status`], [`causes`], [`warnings`], [`retries`].
 //! - Node helpers: [`static_pod`] (UIDs of static pods), [`metrics`] (Prometheus text format).
 //! - Driver APIs: [`csi`], [`dra`], [`plugin_registration`].
 //!
@@ -23,6 +23,7 @@ pub mod listen;
 pub mod member;
 pub mod metrics;
 pub mod percent;
+pub mod retries;
 pub mod session;
 pub mod ticks;
 pub mod token;

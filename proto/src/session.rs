@@ -20,6 +20,12 @@ pub const DEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The length of one wait for a message. Longer than the heartbeat interval, so no wait times out on a healthy session.
 pub const POLL_TIMEOUT: Duration = Duration::from_millis(1250);
 
+/// The metadata key of a session with the random ID of the agent's process. It distinguishes an agent that reconnects
+/// from a second machine with the same certificate.
+pub const INSTANCE_KEY: &str = "xebec-agent-instance";
+/// The metadata key that is present unless the agent knows that it runs on the machine that joined.
+pub const COPY_KEY: &str = "xebec-agent-copy";
+
 /// The heartbeat interval of a session. Masters with thousands of nodes may request a longer interval than
 /// [`HEARTBEAT`]; [`LATE_TIMEOUT`] and [`POLL_TIMEOUT`] scale with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

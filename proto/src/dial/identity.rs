@@ -12,6 +12,9 @@ use super::Endpoint;
 
 /// The header of health check and gRPC responses that holds the cluster ID.
 pub const CLUSTER_ID_HEADER: &str = "xebec-cluster-id";
+/// The header of health check responses that holds the master's advertised `host:port`. It identifies the master behind
+/// a load balancer.
+pub const MASTER_HEADER: &str = "xebec-master";
 /// Maximum size of the response headers that are read.
 const MAX_HEADER_BYTES: u64 = 16 << 10;
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub use addresses::connect_any;
 use hyper_util::rt::TokioIo;
-pub use identity::CLUSTER_ID_HEADER;
+pub use identity::{CLUSTER_ID_HEADER, MASTER_HEADER};
 pub use proxy::{Proxy, ProxyError};
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};

@@ -81,6 +81,7 @@ impl Core {
             node: node.clone(),
             me: me(config),
             applied_state: applied_state.clone(),
+            peers: peers.clone(),
             lock: Mutex::default(),
         });
         let (data_dir, cluster_id) = (config.data_dir.clone(), config.cluster_id.clone());

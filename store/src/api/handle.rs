@@ -141,6 +141,13 @@ impl Store {
         self.core.node.leadership.clone()
     }
 
+    /// Whether this member leads, or has heard from the leader within the time that an election takes.
+    pub fn is_in_contact_with_leader(&self) -> bool {
+        let node = &self.core.node;
+        let knows_leader = node.leadership.borrow().leader.is_some();
+        knows_leader && node.leaderless_for() < node.max_election_time()
+    }
+
     /// Returns this member's view of the cluster.
     pub fn status(&self) -> StoreStatus {
         self.core.status()
@@ -165,6 +172,16 @@ impl Store {
     /// Adds a member as a learner and promotes it to voter once it has caught up. Leader only.
     pub async fn add_member(&self, member: Member, deadline: Instant) -> Result<(), StoreError> {
         self.core.membership.add_member(member, deadline).await
+    }
+
+    /// Checks that a present or future member is reachable at its peer address. The error is the cause.
+    pub async fn probe_member(&self, member: &Member) -> Result<(), String> {
+        self.core.membership.peers.probe(member.id, &member.peer_address).await
+    }
+
+    /// Changes the addresses of a member. Leader only.
+    pub async fn move_member(&self, member: Member, deadline: Instant) -> Result<(), StoreError> {
+        self.core.membership.move_member(member, deadline).await
     }
 
     /// Removes a member. Leader only.

@@ -13,6 +13,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use xebec_kv::{Body, Revision, State};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::ticks::every;
 
 use self::leader_transfer::transfer_if_full;
@@ -66,15 +68,16 @@ pub(crate) async fn maintain(parts: Maintenance, mut stop: watch::Receiver<bool>
     let mut ticks = every(TICK);
     let (mut history, mut term_start) = (RevisionSamples::default(), TermStart::default());
     let mut snapshots = SnapshotTrigger::of(&parts);
+    let mut failures = FailureStreak::default();
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
             () = parts.wal.grown() => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
-        let result = tick(&parts, &mut history, &mut snapshots, &mut term_start).await;
-        if let Err(error) = result {
-            tracing::debug!(%error, "maintenance failed; will retry");
+        match tick(&parts, &mut history, &mut snapshots, &mut term_start).await {
+            Ok(()) => failures.reset(),
+            Err(error) => log_retry!(failures, %error, "maintenance failed; check the disk and `xebec cluster status`"),
         }
     }
 }

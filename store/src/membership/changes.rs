@@ -21,6 +21,7 @@ use crate::protocol::types::{StoredMembership, TypeConfig};
 use crate::raft::RaftNode;
 use crate::raft::metrics::{Metrics, matched_index};
 use crate::state::AppliedState;
+use crate::transport::Peers;
 
 /// A learner within this many entries of the leader's last index is promoted. The rest arrives with the next batch.
 const MAX_PROMOTION_LAG: u64 = 64;
@@ -33,6 +34,7 @@ pub(crate) struct MembershipChanges {
     pub(crate) node: Arc<RaftNode>,
     pub(crate) me: Member,
     pub(crate) applied_state: Arc<AppliedState>,
+    pub(crate) peers: Arc<Peers>,
     /// Held while this member changes the membership.
     pub(crate) lock: Mutex<()>,
 }
@@ -50,6 +52,21 @@ impl MembershipChanges {
         }
         self.wait_caught_up(member.id, deadline).await?;
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([member.id])), deadline).await
+    }
+
+    /// Changes the addresses of a member. A wrong address cannot make one member count as two, because certificates and
+    /// messages name the member ID.
+    pub(crate) async fn move_member(&self, member: Member, deadline: Instant) -> Result<(), StoreError> {
+        let _guard = self.lock_membership(deadline).await?;
+        let stable_membership = self.finish(deadline).await?;
+        if stable_membership.get_node(&member.id).is_none() {
+            return Err(StoreError::UnknownMember { id: member.id });
+        }
+        let change = ChangeMembers::SetNodes(BTreeMap::from([(member.id, member.node())]));
+        let changed = self.change_once(change, &stable_membership, deadline).await;
+        // Even a change that timed out may be in effect.
+        self.peers.set_address(member.id, &member.peer_address);
+        changed
     }
 
     /// Removes a voter or learner. A leader that is asked to remove itself transfers leadership and leaves the removal

@@ -62,7 +62,6 @@ pub(crate) struct Link {
     instruments: Instruments,
     term: LeaderTerm,
     target: u64,
-    address: String,
     kind: ChannelKind,
     response_timeout: ResponseTimeout,
     /// The stream cached between two sessions.
@@ -71,6 +70,7 @@ pub(crate) struct Link {
 
 impl LinkFactory {
     fn link(&self, target: u64, node: &MemberNode, kind: ChannelKind) -> Link {
+        self.peers.set_address(target, &node.peer_address);
         Link {
             peers: self.peers.clone(),
             snapshots: self.snapshots.clone(),
@@ -79,7 +79,6 @@ impl LinkFactory {
             instruments: self.instruments.clone(),
             term: LeaderTerm::start(),
             target,
-            address: node.peer_address.clone(),
             kind,
             response_timeout: if kind == ChannelKind::Heartbeat {
                 ResponseTimeout::for_heartbeats()
@@ -109,7 +108,8 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
 
 impl Link {
     fn client(&self) -> Result<PeerClient<Channel>, RpcError> {
-        self.peers.client(self.target, &self.address, self.kind).map_err(|error| unreachable_peer(&error))
+        let address = self.peers.address(self.target);
+        self.peers.client(self.target, &address, self.kind).map_err(|error| unreachable_peer(&error))
     }
 
     fn message(&self, payload: Bytes) -> RaftMessage {

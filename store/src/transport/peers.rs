@@ -4,15 +4,17 @@
 //! and neither waits behind a snapshot.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use tonic::transport::Channel;
+use xebec_proto::causes::chain;
 use xebec_proto::dial::{DialError, Endpoint, HTTP_2, connect_lazy};
 use xebec_proto::member::PeerIdentity;
-use xebec_proto::peer::Envelope;
 use xebec_proto::peer::peer_client::PeerClient;
+use xebec_proto::peer::{Envelope, RoomRequest};
 
 use super::{Caller, PeerNetwork, Traffic};
 use crate::tuning::Timing;
@@ -96,12 +98,14 @@ pub(crate) struct Peers {
     node_id: u64,
     connect_timeout: Duration,
     channels: Mutex<BTreeMap<(u64, String, ChannelKind), Channel>>,
+    /// The current address of each member. openraft keeps its links when an address changes.
+    addresses: Mutex<BTreeMap<u64, String>>,
 }
 
 impl Peers {
     pub(crate) fn new(network: Arc<dyn PeerNetwork>, cluster_id: &str, node_id: u64) -> Peers {
         let (cluster_id, channels) = (cluster_id.to_owned(), Mutex::default());
-        Peers { network, cluster_id, node_id, connect_timeout: CONNECT_TIMEOUT, channels }
+        Peers { network, cluster_id, node_id, connect_timeout: CONNECT_TIMEOUT, channels, addresses: Mutex::default() }
     }
 
     /// Raises the connect timeout to the election timeout, because members far enough apart to need a long one also
@@ -113,6 +117,29 @@ impl Peers {
     /// Returns the envelope for a message to member `to`.
     pub(crate) fn envelope(&self, to: u64) -> Envelope {
         Envelope { cluster_id: self.cluster_id.clone(), from: self.node_id, to }
+    }
+
+    /// Directs all links to member `id` to this address.
+    pub(crate) fn set_address(&self, id: u64, address: &str) {
+        self.addresses.lock().unwrap_or_else(PoisonError::into_inner).insert(id, address.to_owned());
+    }
+
+    pub(super) fn address(&self, id: u64) -> String {
+        self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned().unwrap_or_default()
+    }
+
+    /// Checks that member `id`, and no other, accepts connections at this address. The error is the cause.
+    pub(crate) async fn probe(&self, id: u64, address: &str) -> Result<(), String> {
+        let mut client = self.client(id, address, ChannelKind::Forward).map_err(|error| chain(&error))?;
+        let request = RoomRequest { envelope: Some(self.envelope(id)) };
+        match tokio::time::timeout(self.connect_timeout * 2, client.room(request)).await {
+            // A status without a source is a response, even if the member's release lacks this call.
+            Ok(Err(status)) => std::iter::successors(status.source(), |&cause| cause.source())
+                .last()
+                .map_or(Ok(()), |cause| Err(cause.to_string())),
+            Ok(Ok(_)) => Ok(()),
+            Err(_) => Err("no response".to_owned()),
+        }
     }
 
     /// Returns a client for a member. It connects on first use and reconnects after a failure.

@@ -7,6 +7,8 @@ use tokio_util::sync::CancellationToken;
 use xebec_kinds::Kind;
 use xebec_kinds::kinds::{API_SERVICE, CUSTOM_RESOURCE_DEFINITION};
 use xebec_model::{Reason, Status, value};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_store::Leadership;
 
 use super::local::{self, ApiServiceAction};
@@ -26,13 +28,21 @@ pub async fn run_autoregister(
     mut leadership: watch::Receiver<Leadership>,
     shutdown: CancellationToken,
 ) {
+    let mut failures = FailureStreak::default();
     let work = async {
         while leadership.wait_for(|state| state.is_leader).await.is_ok() {
             let seen = watched().map(|kind| registry.cache().kind_revision(kind));
-            let retry = match reconcile(&registry).await {
+            let result = reconcile(&registry).await;
+            match &result {
+                ReconcileResult::Failed(status) => {
+                    log_retry!(failures, %status, "failed to reconcile local APIService")
+                }
+                _ => failures.reset(),
+            }
+            let retry = match result {
                 ReconcileResult::Unchanged => Duration::MAX,
                 ReconcileResult::Changed => Duration::ZERO,
-                ReconcileResult::Failed => RETRY_DELAY,
+                ReconcileResult::Failed(_) => RETRY_DELAY,
             };
             tokio::time::sleep(DEBOUNCE).await;
             tokio::select! {
@@ -65,7 +75,7 @@ async fn wait_for_change(registry: &Registry, seen: [u64; 2]) {
 enum ReconcileResult {
     Unchanged,
     Changed,
-    Failed,
+    Failed(Status),
 }
 
 /// Performs all planned actions. A failed action does not stop the others.
@@ -78,8 +88,7 @@ async fn reconcile(registry: &Registry) -> ReconcileResult {
         let Err(status) = perform(registry, action).await else { continue };
         // Another writer may have won the race. The next reconciliation checks again.
         if !matches!(status.reason, Reason::Conflict | Reason::AlreadyExists | Reason::NotFound) {
-            tracing::debug!(%status, "failed to reconcile local APIService");
-            result = ReconcileResult::Failed;
+            result = ReconcileResult::Failed(status);
         }
     }
     result
