@@ -7,13 +7,14 @@
 //!  grpc cluster                       the gRPC API; cluster operations
 //!  controller_manager                 runs the controllers and the scheduler on the leader
 //!  agent_sessions bootstrap           sessions with node agents; joining the cluster
-//!  pki throttle                       certificates; limiting concurrent work
+//!  pki throttle warnings              certificates; limiting concurrent work; warnings for operators
 //! ```
 
 // Modules in layers, lowest first: each uses only earlier groups.
 
 pub mod pki;
 mod throttle;
+mod warnings;
 
 pub mod agent_sessions;
 pub mod bootstrap;

@@ -138,7 +138,7 @@ impl CertificateManager {
         }
         // Also removes responses that a previous leader left behind.
         if let Err(status) = challenges::clear(&self.registry).await {
-            tracing::debug!(%status, "failed to remove ACME challenge responses; will retry");
+            tracing::warn!(%status, "failed to remove ACME challenge responses; will retry");
         }
     }
 

@@ -27,6 +27,7 @@ use super::sessions::Sessions;
 use super::streams::PendingStreams;
 use super::{NodeStream, NodeStreams, keep_alive, quorum};
 use crate::throttle::Throttle;
+use crate::warnings::Warnings;
 
 /// Capacity of the projector's command queue. Senders wait when it is full.
 const COMMAND_QUEUE_CAPACITY: usize = 64;
@@ -69,6 +70,7 @@ pub(super) struct HubState {
     pub(super) pod_writes: Throttle,
     /// Limits all other writes of node reports, so that they do not queue behind thousands of pods.
     pub(super) node_writes: Throttle,
+    pub(super) warnings: Warnings,
 }
 
 /// This master's sessions with the node agents. Clones are handles to the same hub, which stops when the last one is
@@ -92,6 +94,16 @@ impl NodeHub {
     /// Starts the hub's tasks on the current runtime, which must be the request runtime. `masters` are the API
     /// addresses of all masters, as `host:port`.
     pub fn new(registry: Registry, masters: watch::Receiver<Vec<String>>, config: NodeHubConfig) -> NodeHub {
+        let log_only = Warnings::new(registry.cache().clone(), drop);
+        Self::with_warnings(registry, masters, config, log_only)
+    }
+
+    pub(crate) fn with_warnings(
+        registry: Registry,
+        masters: watch::Receiver<Vec<String>>,
+        config: NodeHubConfig,
+        warnings: Warnings,
+    ) -> NodeHub {
         let (commands, receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
         let (images, sessions, pending_streams, trusted_cas) = Default::default();
         let liveness = Liveness::new(config.heartbeat_interval);
@@ -109,6 +121,7 @@ impl NodeHub {
             last_request_progress: watch::Sender::new(Instant::now()),
             pod_writes: Throttle::default(),
             node_writes: Throttle::default(),
+            warnings,
         });
         let tasks = vec![
             tokio::spawn(Projector::new(shared.clone()).run(receiver)),
@@ -116,6 +129,15 @@ impl NodeHub {
             tokio::spawn(quorum::watch(shared.clone())),
         ];
         NodeHub { shared, started: Instant::now(), _tasks: Arc::new(Tasks(tasks)) }
+    }
+
+    pub(crate) fn warnings(&self) -> &Warnings {
+        &self.shared.warnings
+    }
+
+    /// Whether all connected nodes have programmed the network change at this revision.
+    pub(crate) fn is_applied_by_all(&self, revision: u64) -> bool {
+        self.shared.liveness.applied_by_all() >= revision
     }
 
     /// The gRPC service that agents call. Requests need an `Arc<User>` among their extensions.

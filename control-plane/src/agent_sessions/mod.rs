@@ -19,6 +19,7 @@
 //! ```
 
 mod applied;
+mod caller;
 mod hub;
 mod images;
 mod keep_alive;

@@ -12,6 +12,7 @@ use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::nodes_server::Nodes;
 use xebec_proto::v1::{FindImageRequest, FindImageResponse, Hello, NodeUp, StreamFrame};
 
+use super::caller::Caller;
 use super::hub::HubState;
 use super::outbox::{self, OutgoingStream};
 use super::session::Session;
@@ -37,11 +38,12 @@ impl Nodes for NodesService {
     type StreamStream = FramesDown;
 
     async fn session(&self, request: Request<Streaming<NodeUp>>) -> Result<Response<OutgoingStream>, Status> {
-        let user = node_user(&request)?;
+        let caller = Caller::of(node_user(&request)?, &request);
         let mut inbound = request.into_inner();
-        let hello = read_hello(first(&mut inbound).await?, &user)?;
+        let hello = read_hello(first(&mut inbound).await?, &caller.user)?;
+        caller.check_unique(&self.shared, &hello.node_name).await?;
         let (outbox, stream) = outbox::channel();
-        let session = Session::start(self.shared.clone(), user, hello, outbox)?;
+        let session = Session::start(self.shared.clone(), caller, hello, outbox)?;
         tokio::spawn(session.run(inbound));
         Ok(Response::new(stream))
     }

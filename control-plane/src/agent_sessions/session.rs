@@ -11,12 +11,12 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
-use xebec_apiserver::authn::User;
 use xebec_model::networking::family::Family;
 use xebec_proto::session::{DEAD_TIMEOUT, HeartbeatInterval};
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::{Heartbeat, Hello, NodeUp, NodeUsage, Subscribe, Welcome, node_down};
 
+use super::caller::Caller;
 use super::hub::HubState;
 use super::keep_alive;
 use super::liveness::ReportedCertificate;
@@ -33,7 +33,7 @@ const BARRIER_RETRY: Duration = Duration::from_millis(100);
 /// An established session. Dropping it stops all its tasks.
 pub(super) struct Session {
     shared: Arc<HubState>,
-    user: Arc<User>,
+    caller: Caller,
     node: String,
     id: u64,
     hello: HelloNode,
@@ -52,7 +52,7 @@ impl Session {
     /// Registers the session and sends the Welcome message.
     pub(super) fn start(
         shared: Arc<HubState>,
-        user: Arc<User>,
+        caller: Caller,
         hello: Hello,
         outbox: Outbox,
     ) -> Result<Session, Status> {
@@ -70,14 +70,14 @@ impl Session {
         let trusted_cas = shared.trusted_cas.borrow();
         let cas_message = trusted_cas.clone().map(node_down::Message::TrustedAuthorities);
         outbox.send([node_down::Message::Welcome(welcome(&shared, interval))].into_iter().chain(cas_message).collect());
-        let id = shared.sessions.register(&node, outbox.clone(), node_changed.clone());
+        let id = shared.sessions.register(&node, caller.clone(), outbox.clone(), node_changed.clone());
         drop(trusted_cas);
         shared.liveness.connected(&node, id, Instant::now());
         tracing::info!(node, id, "node agent connected");
         let (heartbeats, reports, subscribing, reported) = Default::default();
         Ok(Session {
             shared,
-            user,
+            caller,
             node,
             id,
             hello,
@@ -168,8 +168,9 @@ impl Session {
         let runtime = self.shared.request_runtime.clone();
         // Tasks spawned below run on the request runtime.
         let _entered = runtime.enter();
-        let (shared, user, node) = (self.shared.clone(), self.user.clone(), self.node.clone());
-        let reporter = Reporter { shared, user, node, outbox: self.outbox.clone() };
+        let (shared, user, node) = (self.shared.clone(), self.caller.user.clone(), self.node.clone());
+        let reporter =
+            Reporter { shared, user, certificate: self.caller.certificate.clone(), node, outbox: self.outbox.clone() };
         let reports = ReportWriters::start(reporter, self.hello.clone(), self.node_changed.clone());
         reports.node(self.reported.clone());
         self.reports = Some(reports);

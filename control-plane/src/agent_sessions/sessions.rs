@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use xebec_proto::v1::node_down::Message;
 
+use super::caller::Caller;
 use super::outbox::Outbox;
 
 /// The format in which an agent accepts changes of a Service's endpoints.
@@ -20,6 +21,7 @@ pub(super) enum EndpointsFormat {
 
 struct SessionEntry {
     id: u64,
+    caller: Caller,
     outbox: Outbox,
     /// Notified when the Node object changes.
     node_changed: Arc<Notify>,
@@ -40,11 +42,11 @@ pub(super) struct Sessions {
 
 impl Sessions {
     /// Registers a session and closes any older one of the same node, since an agent has only one.
-    pub(super) fn register(&self, node: &str, outbox: Outbox, node_changed: Arc<Notify>) -> u64 {
+    pub(super) fn register(&self, node: &str, caller: Caller, outbox: Outbox, node_changed: Arc<Notify>) -> u64 {
         let mut table = self.lock();
         table.last_id += 1;
         let id = table.last_id;
-        let session = SessionEntry { id, outbox, node_changed, subscribed: None };
+        let session = SessionEntry { id, caller, outbox, node_changed, subscribed: None };
         if let Some(older) = table.nodes.insert(node.to_owned(), session) {
             older.outbox.close();
         }
@@ -64,6 +66,10 @@ impl Sessions {
         let session = table.nodes.get_mut(node).filter(|session| session.id == id)?;
         session.subscribed = Some(endpoints);
         Some(session.outbox.clone())
+    }
+
+    pub(super) fn caller(&self, node: &str) -> Option<Caller> {
+        self.lock().nodes.get(node).map(|session| session.caller.clone())
     }
 
     pub(super) fn outbox(&self, node: &str) -> Option<Outbox> {

@@ -1,4 +1,4 @@
-//! Removes masters and transfers leadership. Any master accepts the request, and the leader performs it.
+//! Changes the members and transfers leadership. Any master accepts the request, and the leader performs it.
 //!
 //! During a leader change there may briefly be no leader, so the master that received the request retries until its
 //! deadline.
@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::{RemoveMemberRequest, RemoveMemberResponse, Role, TransferLeaderRequest, TransferLeaderResponse};
-use xebec_store::{MemberStatus, StoreStatus};
+use xebec_store::{Member, MemberStatus, StoreError, StoreStatus};
 
 use super::deadlines::{CHANGE_TIMEOUT, FORWARDED_CHANGE_TIMEOUT};
 use super::peers::forwarded;
@@ -20,6 +20,34 @@ use super::store_status;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl ClusterService {
+    /// On the leader, fails unless the master can be reached at the address that it advertises.
+    pub(super) async fn check_reachable(&self, member: &Member) -> Result<(), Status> {
+        let status = self.store.status();
+        // A master behind NAT may be unable to reach its own address.
+        if !status.leadership.is_leader || member.id == status.node_id {
+            return Ok(());
+        }
+        self.store.probe_member(member).await.map_err(|cause| {
+            let Member { name, peer_address, .. } = member;
+            let message = format!(
+                "the leader cannot reach master {name:?} at {peer_address} ({cause}): set its --advertise-address to an \
+                 address that the other masters can reach, and open that port"
+            );
+            self.certificates.nodes.warnings().about_masters("MasterUnreachable", &message);
+            Status::unavailable(message)
+        })
+    }
+
+    /// Makes the master a voter at these addresses, even if it is a member at others.
+    pub(super) async fn add_or_move(&self, member: Member, deadline: Instant) -> Result<(), StoreError> {
+        let has_moved = |known: &Member| known.id == member.id && known.name == member.name && *known != member;
+        if self.store.status().members.iter().any(|entry| has_moved(&entry.member)) {
+            self.store.move_member(member.clone(), deadline).await?;
+            tracing::warn!(name = member.name, address = member.peer_address, "a master has changed its address");
+        }
+        self.store.add_member(member, deadline).await
+    }
+
     /// Removes the member with this name or ID.
     pub(super) async fn remove(&self, name_or_id: &str, may_forward: bool) -> Result<RemoveMemberResponse, Status> {
         retry_until_leader(may_forward, |deadline| self.remove_once(name_or_id, may_forward, deadline)).await

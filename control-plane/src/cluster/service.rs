@@ -32,7 +32,7 @@ use super::certificates::{Certificates, expiring};
 use super::deadlines::{FORWARDED_JOIN_TIMEOUT, JOIN_TIMEOUT};
 use super::peers::{MasterClient, forwarded, is_forwarded};
 use super::snapshots::{NameError, SnapshotManager, SnapshotName, SnapshotTask};
-use super::status::{add_expiring_certificates, merge_peer_status, others};
+use super::status::{add_expiring_certificates, forget_leader, merge_peer_status, others};
 use super::usage::{self, UsageSource};
 use super::{export, store_status};
 use crate::bootstrap::names::Names;
@@ -137,6 +137,9 @@ impl Cluster for ClusterService {
         require(&*self.authorizer, &request, Access::cluster("get", "status"))?;
         let status = self.store.status();
         let mut response = self.own_status(&status);
+        if !self.store.is_in_contact_with_leader() {
+            forget_leader(&mut response);
+        }
         if !is_forwarded(&request) {
             let others: Vec<String> = others(&status).map(|other| other.api_address.clone()).collect();
             let (others, certificates) = tokio::join!(self.masters.query_statuses(&others), self.certificates.all());
@@ -157,7 +160,9 @@ impl Cluster for ClusterService {
         }
         self.check_encryption_support(&params)?;
         self.check_ca_rotation_support(&params)?;
-        match self.store.add_member(store_member(&params)?, Instant::now() + JOIN_TIMEOUT).await {
+        let member = store_member(&params)?;
+        self.check_reachable(&member).await?;
+        match self.add_or_move(member, Instant::now() + JOIN_TIMEOUT).await {
             Ok(()) => Ok(Response::new(self.members())),
             Err(StoreError::NotLeader { .. }) if may_forward => self.add_at_leader(params).await.map(Response::new),
             Err(error) => Err(store_status(error)),

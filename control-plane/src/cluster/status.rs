@@ -8,6 +8,14 @@ pub(crate) fn others(status: &StoreStatus) -> impl Iterator<Item = &Member> {
     status.members.iter().map(|entry| &entry.member).filter(|member| member.id != status.node_id)
 }
 
+/// Removes the last known leader, which Raft keeps naming until another is elected.
+pub(super) fn forget_leader(response: &mut ClusterStatusResponse) {
+    response.leader_id = 0;
+    for entry in &mut response.members {
+        entry.leader = false;
+    }
+}
+
 /// Merges the other masters' responses: the leader's view of each member's log, and each master's snapshot status.
 pub(super) fn merge_peer_status(response: &mut ClusterStatusResponse, peers: Vec<ClusterStatusResponse>) {
     let peers: Vec<_> = peers.into_iter().filter(|other| other.cluster_id == response.cluster_id).collect();
@@ -15,6 +23,11 @@ pub(super) fn merge_peer_status(response: &mut ClusterStatusResponse, peers: Vec
     let leader = members.find(|member| member.id == response.leader_id).map(|member| member.name.clone());
     if let Some(leader) = peers.iter().find(|other| leader.as_ref() == Some(&other.answered_by)) {
         response.members.clone_from(&leader.members);
+    } else if leader.as_ref() != Some(&response.answered_by) {
+        let has_answered = |name: &String| peers.iter().any(|other| other.answered_by == *name);
+        for entry in &mut response.members {
+            entry.reachable |= entry.member.as_ref().is_some_and(|member| has_answered(&member.name));
+        }
     }
     response.heard_nodes.extend(peers.iter().flat_map(|other| other.heard_nodes.iter().cloned()));
     response.snapshots.extend(peers.into_iter().flat_map(|other| other.snapshots));
@@ -65,5 +78,13 @@ mod tests {
         check("m1", &[("c", "m3")], 0, &["m1", "m3"]);
         check("m2", &[("c", "m3")], 0, &["m2", "m3"]);
         check("m2", &[("other", "m1")], 0, &["m2"]);
+    }
+
+    #[test]
+    fn without_a_leader_the_masters_that_answer_are_reachable() {
+        let mut found = response("c", "m2", 0);
+        forget_leader(&mut found);
+        merge_peer_status(&mut found, vec![response("c", "m3", 0)]);
+        assert_eq!((found.leader_id, found.members[0].reachable, found.members[2].reachable), (0, false, true));
     }
 }

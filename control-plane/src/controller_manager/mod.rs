@@ -63,6 +63,8 @@ use xebec_apiserver::authn::User;
 use xebec_apiserver::cache::Expired;
 use xebec_apiserver::registry::Registry;
 use xebec_controllers::{ClockReading, ClusterState, Key, Outcome, Settings};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_store::Leadership;
 
 use self::controllers::Controllers;
@@ -182,8 +184,9 @@ async fn handle_exit(task: &'static str, end: std::thread::Result<Result<Never, 
 
 /// Waits until this master has applied everything that was committed before it became the leader.
 async fn catch_up(deps: &RuntimeDeps) {
+    let mut failures = FailureStreak::default();
     while let Err(status) = deps.registry.read_barrier(Instant::now() + BARRIER_TIMEOUT).await {
-        tracing::debug!(%status, "read barrier failed; retrying");
+        log_retry!(failures, %status, "controllers cannot start; check `xebec cluster status`");
         tokio::time::sleep(BARRIER_RETRY_DELAY).await;
     }
 }

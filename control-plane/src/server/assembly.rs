@@ -57,6 +57,7 @@ use super::master_addresses::MasterAddresses;
 use super::master_file::MasterFile;
 use super::request_handler::{FlowControl, Observers, RequestHandler};
 use super::secrets::SecretsEncryptionManager;
+use super::serving::ServingMonitor;
 use super::slow_clients::SlowClientMonitor;
 use super::startup::{network_settings, networks};
 use super::store_quota::QuotaMonitor;
@@ -75,6 +76,7 @@ use crate::cluster::snapshots::SnapshotManager;
 use crate::controller_manager::{NodeWatch, RuntimeDeps};
 use crate::grpc::ObjectsService;
 use crate::pki::{OwnCertificates, Pki};
+use crate::warnings::Warnings;
 use crate::{acme, controller_manager, manifests};
 
 /// Enough for three signing requests and some names. Unauthenticated clients can send this request.
@@ -99,13 +101,13 @@ pub(super) struct Assembly<'a> {
 }
 
 impl Assembly<'_> {
-    /// Wires all components, starts the background tasks and returns the request handler. Fails if the audit log cannot
-    /// be started.
+    /// Wires all components, starts the background tasks and returns the request handler and the monitor that must end
+    /// before it. Fails if the audit log cannot be started.
     pub(super) fn build(
         &self,
         tasks: &TaskTracker,
         shutdown: &CancellationToken,
-    ) -> Result<RequestHandler, ServerError> {
+    ) -> Result<(RequestHandler, ServingMonitor), ServerError> {
         let rbac = Arc::new(Rbac::new(self.cache.clone()));
         let authorizer: Arc<dyn Authorizer> = Arc::new(Union::new(self.cache.clone(), rbac.clone()));
         let accounts = self.service_account_tokens();
@@ -125,13 +127,15 @@ impl Assembly<'_> {
         let quota =
             Arc::new(StoreQuota::new(Arc::new(self.store.clone()), self.cache.clone(), self.config.store_quota));
         let registry = self.registry(&rbac, &authorizer, &tokens, (hooks, conversions), &quota);
-        let hub = self.hub(&registry);
+        let hub = self.hub(&registry, tasks, shutdown);
+        let serving = ServingMonitor::new(self.store, self.cache, &hub);
         let nodes: Arc<dyn NodeStreams> = Arc::new(hub.clone());
         dialler.set_node_streams(&nodes);
         tasks.spawn(LivenessRelay::new(self.store, &hub, self.client).run(shutdown.clone()));
         let trust_distributor = TrustDistributor::new(hub.clone(), self.settings(), &self.pki.cas());
         let mut monitored_tasks = Tasks::new();
-        let default_objects = tasks.spawn(self.leader_objects(&registry, &trust_distributor).run(shutdown.clone()));
+        let default_objects =
+            tasks.spawn(self.leader_objects(&registry, &trust_distributor, &serving).run(shutdown.clone()));
         monitored_tasks.insert(Task::DefaultObjects, default_objects.abort_handle());
         tasks.spawn(self.secrets.clone().run(registry.clone(), shutdown.clone()));
         if let Some(encryption) = self.config.network_encryption {
@@ -169,7 +173,7 @@ impl Assembly<'_> {
         let observers = Observers { metrics: requests, audit };
         let authenticator = self.authenticator(tokens, &authorizer);
         let grpc = self.grpc(&authorizer, &registry, &hub, (certificates, snapshots, quota));
-        Ok(RequestHandler::new(grpc, rest, flow_control, observers, authenticator))
+        Ok((RequestHandler::new(grpc, rest, flow_control, observers, authenticator), serving))
     }
 
     fn rest_state(
@@ -209,7 +213,10 @@ impl Assembly<'_> {
         FlowControl { in_flight: InFlight::new(self.config.max_streams), fairness, readers, objects: Arc::new(objects) }
     }
 
-    fn hub(&self, registry: &Registry) -> NodeHub {
+    fn hub(&self, registry: &Registry, tasks: &TaskTracker, shutdown: &CancellationToken) -> NodeHub {
+        let (recorder, recording) = controller_manager::recorder(registry.clone(), controller_manager::AUTHOR);
+        tasks.spawn(shutdown.clone().run_until_cancelled_owned(recording));
+        let warnings = Warnings::new(self.cache.clone(), move |event| recorder.record(event));
         let config = NodeHubConfig {
             master_name: self.file.name.clone(),
             cluster_id: self.file.cluster_id.clone(),
@@ -218,7 +225,7 @@ impl Assembly<'_> {
             service_cidr: self.file.service_cidrs(),
             heartbeat_interval: self.config.node_heartbeat_interval,
         };
-        NodeHub::new(registry.clone(), self.masters.clone(), config)
+        NodeHub::with_warnings(registry.clone(), self.masters.clone(), config, warnings)
     }
 
     fn settings(&self) -> Settings {
@@ -332,13 +339,19 @@ impl Assembly<'_> {
         }
     }
 
-    fn leader_objects(&self, registry: &Registry, trust_distributor: &TrustDistributor) -> LeaderObjects {
+    fn leader_objects(
+        &self,
+        registry: &Registry,
+        trust_distributor: &TrustDistributor,
+        serving: &ServingMonitor,
+    ) -> LeaderObjects {
         let [kubernetes_address, name_server_address] = [networks::kubernetes_address, networks::dns_address]
             .map(|address| address(&self.file.service_cidrs()).map(|address| address.to_string()).unwrap_or_default());
         LeaderObjects {
             registry: registry.clone(),
             leadership: self.store.leadership(),
             masters: self.masters.clone(),
+            unready: serving.unready.subscribe(),
             raft_ports: Box::new({
                 let store = self.store.clone();
                 move || super::view::raft_ports(&store.status())
@@ -424,9 +437,12 @@ impl Assembly<'_> {
         let (store, cache) = (self.store.clone(), self.cache.clone());
         let health = HealthEndpoints::new(Health { store, cache, tasks, log: Arc::default() });
         let levels = Metrics::slis(authorizer.clone(), |registry| health.register(registry));
-        cluster_id::with_header(health.router(), &self.file.cluster_id)
-            .merge(levels.router())
-            .merge(rest::router(state))
+        cluster_id::with_header(
+            cluster_id::with_master(health.router(), &self.file.api_address()),
+            &self.file.cluster_id,
+        )
+        .merge(levels.router())
+        .merge(rest::router(state))
     }
 }
 

@@ -5,13 +5,22 @@ use axum::Router;
 use axum::http::HeaderValue;
 use axum::middleware::map_response;
 use axum::response::Response;
-use xebec_proto::dial::CLUSTER_ID_HEADER;
+use xebec_proto::dial::{CLUSTER_ID_HEADER, MASTER_HEADER};
 
 /// Wraps `router` so that its responses carry the cluster id header.
 pub(super) fn with_header(router: Router, cluster_id: &str) -> Router {
-    let Ok(id) = HeaderValue::from_str(cluster_id) else { return router };
+    with(router, CLUSTER_ID_HEADER, cluster_id)
+}
+
+/// Wraps `router` so that its responses name this master, for agents behind a load balancer.
+pub(super) fn with_master(router: Router, api_address: &str) -> Router {
+    with(router, MASTER_HEADER, api_address)
+}
+
+fn with(router: Router, header: &'static str, value: &str) -> Router {
+    let Ok(value) = HeaderValue::from_str(value) else { return router };
     router.layer(map_response(move |mut response: Response| {
-        response.headers_mut().insert(CLUSTER_ID_HEADER, id.clone());
+        response.headers_mut().insert(header, value.clone());
         std::future::ready(response)
     }))
 }

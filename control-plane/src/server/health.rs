@@ -11,6 +11,7 @@ use xebec_apiserver::cache::Cache;
 use xebec_kinds::kinds::NAMESPACE;
 use xebec_store::Store;
 
+use super::serving::is_stopping;
 pub use crate::compat::deprecated_server_health_aliases::*;
 
 /// The subject of a health check.
@@ -101,7 +102,12 @@ impl Health {
             Component::Store | Component::Cache if self.store.leadership().has_changed().is_err() => {
                 Some("the store has stopped")
             }
-            Component::Store => (is_readiness && !self.has_leader()).then_some("no leader is known"),
+            Component::Store if is_readiness && is_stopping(&self.store, self.store.status().node_id) => {
+                Some("this master is stopping")
+            }
+            Component::Store => {
+                (is_readiness && !self.store.is_in_contact_with_leader()).then_some("no leader is known")
+            }
             Component::Cache => {
                 (is_readiness && !self.is_cache_loaded()).then_some("the cluster state is not loaded yet")
             }

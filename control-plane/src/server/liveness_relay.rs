@@ -23,6 +23,8 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status, Streaming};
 use xebec_apiserver::authz::Authorizer;
 use xebec_apiserver::authz::cluster::{Access, require};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::v1::liveness_client::LivenessClient;
 use xebec_proto::v1::liveness_server::Liveness;
 use xebec_proto::v1::{LivenessQuery, LivenessReport};
@@ -189,16 +191,17 @@ struct PeerQueries {
 impl PeerQueries {
     /// Runs until it is aborted.
     async fn run(mut self) {
+        let mut failures = FailureStreak::default();
         loop {
-            if let Err(error) = self.stream().await {
-                tracing::debug!(address = self.address, %error, "failed to query node liveness from another master");
+            if let Err(error) = self.stream(&mut failures).await {
+                log_retry!(failures, address = self.address, %error, "cannot query node liveness; check that master's API port");
             }
             self.connected_nodes.send_replace(0);
             sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn stream(&mut self) -> Result<(), Status> {
+    async fn stream(&mut self, failures: &mut FailureStreak) -> Result<(), Status> {
         let timed_out = |_| Status::deadline_exceeded("timed out waiting for a response");
         let mut client = LivenessClient::new(self.masters.channel(&self.address, CALL_TIMEOUT).await?);
         let (queries, receiver) = mpsc::channel(1);
@@ -210,6 +213,7 @@ impl PeerQueries {
             let Some(report) = timeout(CALL_TIMEOUT, reports.message()).await.map_err(timed_out)?? else {
                 return Ok(());
             };
+            failures.reset();
             for (node, millis) in &report.silence_millis {
                 self.hub.relay(node, Duration::from_millis(*millis));
             }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -37,7 +38,7 @@ use super::{ca_rotation, disaster, view};
 use crate::bootstrap::record::{DEFAULT_TTL, TokenRole};
 use crate::bootstrap::tokens::Tokens;
 use crate::cluster::peers::MasterClient;
-use crate::pki::directory::KUBECONFIG;
+use crate::pki::directory::{KUBECONFIG, MasterNames};
 use crate::pki::{OwnCertificates, Pki, tls};
 
 /// The only master of a new cluster elects itself and writes the default objects. Startup fails if it writes nothing
@@ -66,6 +67,9 @@ pub struct Master {
     join_commands: Option<JoinCommands>,
     shutdown: CancellationToken,
     tasks: TaskTracker,
+    /// Makes `serving` take this master out of the `kubernetes` Service, and end.
+    drain: CancellationToken,
+    serving: JoinHandle<()>,
     loss: watch::Receiver<Option<MembershipLoss>>,
 }
 
@@ -91,19 +95,10 @@ impl Master {
     }
 
     async fn start_once(config: ServerConfig) -> Result<Self, ServerError> {
-        let MasterIdentity { mut file, pki, mut names, api, peers } = establish(&config).await?;
+        let MasterIdentity { mut file, pki, names, api, peers } = establish(&config).await?;
         let masters = MasterClient::new(tls::api_client(&pki)?);
         switch_if_superseded(&config, &mut file, &masters).await?;
-        if let Phase::Joining { masters: known } = &file.phase {
-            ca_rotation::trust_newest(&pki, &masters, known).await?;
-        }
-        // The member id is final only at this point.
-        names.member = file.node_id;
-        pki.renew(&names, Timestamp::now())?;
-        let kubeconfig_url = format!("https://{}", file.api_address());
-        pki.write_kubeconfig(&config.data_dir, &kubeconfig_url, Timestamp::now())?;
-        let own_certificates =
-            Arc::new(OwnCertificates::new(pki.clone(), names, config.data_dir.clone(), kubeconfig_url));
+        let own_certificates = own_certificates(&config, &file, &pki, names, &masters).await?;
         let cache = Cache::with_keys(config.history, pki.secrets_keys.clone());
         let store = Store::open(store_config(&config, &file, &pki, peers, cache.clone())?)
             .await
@@ -134,15 +129,26 @@ impl Master {
             secrets: &secrets,
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
-        let handler = assembly.build(&tasks, &shutdown)?;
+        let (handler, serving) = assembly.build(&tasks, &shutdown)?;
         let max_connections = file_descriptors::max_connections(config.max_connections);
         let listener = Listener::new(api, pki.api_server(), handler, max_connections)?;
         tasks.spawn(listener.run(shutdown.clone()));
         tasks.spawn(view::watch_masters(store.clone(), known, shutdown.clone()));
         tasks.spawn(renew_certificates(own_certificates, shutdown.clone()));
         let (loss_sender, loss) = watch::channel(None);
-        let mut master =
-            Self { data_dir: config.data_dir, file: file.clone(), store, join_commands: None, shutdown, tasks, loss };
+        let drain = CancellationToken::new();
+        let serving = tokio::spawn(serving.run(drain.clone()));
+        let mut master = Self {
+            data_dir: config.data_dir,
+            file: file.clone(),
+            store,
+            join_commands: None,
+            shutdown,
+            tasks,
+            drain,
+            serving,
+            loss,
+        };
         let completed = membership::complete(&mut file, &masters, &master.data_dir, &master.store).await;
         let result = match completed {
             Ok(()) if is_new_cluster => master.bootstrap_cluster(pki, cache).await,
@@ -234,6 +240,10 @@ impl Master {
     }
 
     async fn stop(self) {
+        self.drain.cancel();
+        if let Err(error) = self.serving.await {
+            tracing::warn!(%error, "failed to leave the kubernetes Service");
+        }
         self.shutdown.cancel();
         self.tasks.close();
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.tasks.wait()).await.is_err() {
@@ -264,6 +274,24 @@ impl Master {
         self.join_commands = Some(JoinCommands { server, agent });
         Ok(())
     }
+}
+
+/// Brings the certificates and the admin kubeconfig up to date, once the member id is final.
+async fn own_certificates(
+    config: &ServerConfig,
+    file: &MasterFile,
+    pki: &Arc<Pki>,
+    mut names: MasterNames,
+    masters: &MasterClient,
+) -> Result<Arc<OwnCertificates>, ServerError> {
+    if let Phase::Joining { masters: known } = &file.phase {
+        ca_rotation::trust_newest(pki, masters, known).await?;
+    }
+    names.member = file.node_id;
+    pki.renew(&names, Timestamp::now())?;
+    let kubeconfig_url = format!("https://{}", file.api_address());
+    pki.write_kubeconfig(&config.data_dir, &kubeconfig_url, Timestamp::now())?;
+    Ok(Arc::new(OwnCertificates::new(pki.clone(), names, config.data_dir.clone(), kubeconfig_url)))
 }
 
 /// Before anything is served, ensures that Secrets can be decrypted and that addresses are allocated from the cluster's

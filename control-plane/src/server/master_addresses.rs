@@ -46,6 +46,12 @@ impl MasterAddresses {
         resolved(&endpoints, &self.cached)
     }
 
+    /// Like `resolve`, but only with the results of earlier lookups.
+    pub(super) fn cached(&self, masters: &[String]) -> ResolvedMasters {
+        let endpoints: Vec<Endpoint> = masters.iter().filter_map(|master| master.parse().ok()).collect();
+        resolved(&endpoints, &self.cached)
+    }
+
     /// Warns about masters that pods cannot reach, once each and not on every pass.
     fn warn(&mut self, endpoints: &[Endpoint]) {
         let (unreachable, family) = (unreachable(endpoints, &self.cached, self.family), self.family.name());

@@ -21,6 +21,7 @@ mod master_addresses;
 pub mod master_file;
 pub mod request_handler;
 mod secrets;
+mod serving;
 pub mod slow_clients;
 mod snapshots;
 mod startup;

@@ -16,6 +16,7 @@ mod flow_control;
 mod joining;
 mod liveness;
 mod manifests;
+mod node_identity;
 mod operations;
 mod proxy;
 mod release_compatibility;

@@ -86,6 +86,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failures::agent_killed", run: failures::agent_killed::run },
     Scenario { name: "network::dns_during_agent_restart", run: network::dns_during_agent_restart::run },
     Scenario { name: "failures::leader_killed", run: failures::leader_killed::run },
+    Scenario { name: "failures::api_endpoints", run: failures::api_endpoints::run },
     Scenario { name: "clients::client_failover", run: clients::client_failover::run },
     Scenario { name: "failures::quorum_loss", run: failures::quorum_loss::run },
     Scenario { name: "failures::masters_restarted", run: failures::masters_restarted::run },

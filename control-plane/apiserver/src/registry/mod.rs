@@ -68,6 +68,8 @@ pub use xebec_kinds::patch::PatchKind;
 use xebec_model::{Reason, Status, Subresource};
 
 use self::assembly::Components;
+use crate::authn::certificate::ClientCertificate;
+use crate::authn::credentials::{CertificateStatus, certificate_status};
 use crate::authn::service_account::Issuers;
 use crate::authz::Attributes;
 // The registry's request and response types.
@@ -115,6 +117,12 @@ impl Registry {
     /// Waits until every write acknowledged before this call is in the cache. Returns that revision.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<u64, Status> {
         self.components.storage.read_barrier(deadline).await
+    }
+
+    /// Checks with a linearizable read whether a node's certificate was revoked, as it is by the deletion of its Node.
+    pub async fn is_revoked(&self, certificate: &ClientCertificate, deadline: Instant) -> Result<bool, Status> {
+        self.read_barrier(deadline).await?;
+        Ok(certificate_status(&self.components.storage.store.state(), certificate) != CertificateStatus::Good)
     }
 
     /// Returns the latest object, or a subresource that is an object, such as `status` or `scale`.

@@ -54,10 +54,10 @@ struct ServiceState {
 impl ServiceState {
     fn with_endpoints(&self) -> Option<NetworkService> {
         let mut service = self.service.clone()?;
-        let is_local = is_local(&service);
+        let sends_fallback = needs_fallback(&service);
         for port in &mut service.ports {
             [port.endpoints, port.leaving] =
-                self.endpoints.for_port(&(port.name.clone(), port.protocol.clone()), is_local);
+                self.endpoints.for_port(&(port.name.clone(), port.protocol.clone()), sends_fallback);
         }
         service.names = self.endpoints.names().filter(|name| is_name_needed(&service, name)).collect();
         service.hints = self.endpoints.hints().collect();
@@ -186,8 +186,8 @@ impl Network {
     /// Processes the change of one slice of a Service.
     fn endpoints(&mut self, key: &Key, before: &SliceEndpoints, after: &SliceEndpoints) -> Option<Item> {
         let state = self.services.entry(key.clone()).or_default();
-        let is_local = state.service.as_ref().is_some_and(is_local);
-        let changed = state.endpoints.replace(before, after, is_local);
+        let sends_fallback = state.service.as_ref().is_some_and(needs_fallback);
+        let changed = state.endpoints.replace(before, after, sends_fallback);
         let item = state.service.as_ref().and_then(|service| endpoints_change(service, changed));
         self.forget_if_empty(key);
         item
@@ -200,9 +200,15 @@ impl Network {
     }
 }
 
-/// Whether either traffic policy routes only to node-local endpoints.
-fn is_local(service: &NetworkService) -> bool {
-    service.internal_local || service.external_local
+/// Whether nodes always get the fallback endpoints: for a node-local traffic policy, and for the masters, whose ports
+/// stay reserved while they are down.
+fn needs_fallback(service: &NetworkService) -> bool {
+    let is_api = service.name.as_ref().is_some_and(|name| is_api_service(&name.namespace, &name.name));
+    service.internal_local || service.external_local || is_api
+}
+
+fn is_api_service(namespace: &str, name: &str) -> bool {
+    (namespace, name) == ("default", "kubernetes")
 }
 
 /// Reduces an endpoint change to what nodes need.
@@ -297,7 +303,9 @@ fn read_slice(slice: &Object) -> Option<Slice> {
         return None;
     }
     let ready: Vec<EndpointInfo<'_>> = info.endpoints().filter(|endpoint| endpoint.is_ready).collect();
-    let terminating: Vec<EndpointInfo<'_>> = info.endpoints().filter(|endpoint| endpoint.is_leaving).collect();
+    let is_api = service.as_ref().is_some_and(|(namespace, name)| is_api_service(namespace, name));
+    let terminating: Vec<EndpointInfo<'_>> =
+        info.endpoints().filter(|endpoint| endpoint.is_leaving || (is_api && !endpoint.is_ready)).collect();
     let names = ready.iter().map(|endpoint| (endpoint.address.to_owned(), endpoint.hostname.to_owned()));
     let hints = ready.iter().flat_map(endpoints::hints).collect();
     let mut endpoints = SliceEndpoints { names: names.collect(), hints, ..SliceEndpoints::default() };

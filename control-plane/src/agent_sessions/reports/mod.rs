@@ -28,6 +28,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use volume_writer::VolumeReport;
 use xebec_apiserver::authn::User;
+use xebec_apiserver::authn::certificate::ClientCertificate;
 use xebec_apiserver::registry::{RequestContext, Stored, Target};
 use xebec_kinds::Kind;
 use xebec_model::Status;
@@ -53,6 +54,7 @@ const VOLUME_QUEUE_CAPACITY: usize = 1024;
 pub(super) struct Reporter {
     pub(super) shared: Arc<HubState>,
     pub(super) user: Arc<User>,
+    pub(super) certificate: Option<Arc<ClientCertificate>>,
     pub(super) node: String,
     pub(super) outbox: Outbox,
 }

@@ -71,6 +71,13 @@ async fn register(
     let (registry, options) = (&reporter.shared.registry, WriteOptions::by(FIELD_MANAGER));
     let Some(stored) = reporter.cached(kind("Node"), None, &reporter.node) else {
         drop(tokio::time::timeout(FIRST_HEARTBEAT_TIMEOUT, updates.wait_for(ReportedNodeStatus::has_conditions)).await);
+        // The Node may be missing because it was deleted after this session was authenticated.
+        if let Some(certificate) = &reporter.certificate
+            && registry.is_revoked(certificate, cx.deadline).await?
+        {
+            reporter.outbox.close();
+            return Ok(());
+        }
         let reported = updates.borrow().clone();
         let object = hello.object(&reported);
         let described = hello.with_status(&object, &reported, &reporter.now()).unwrap_or_else(|| object.clone());
@@ -97,7 +104,7 @@ async fn write_keys(reporter: &Reporter, reported: &ReportedNodeStatus) -> Resul
     reporter.patch(&target, json!({"metadata": {"annotations": {WIREGUARD_KEYS: keys}}})).await
 }
 
-/// A deleted Node is not recreated until its agent reconnects.
+/// A deleted Node is not recreated until its agent joins again.
 async fn write_status(reporter: &Reporter, hello: &HelloNode, reported: &ReportedNodeStatus) -> Result<(), Status> {
     let Some(stored) = reporter.cached(kind("Node"), None, &reporter.node) else { return Ok(()) };
     let Some(updated) = hello.with_status(&stored.to_value(), reported, &reporter.now()) else { return Ok(()) };

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use xebec_model::{Reason, Status};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 
 use crate::throttle::Throttle;
 
@@ -32,13 +34,14 @@ where
     A: Future<Output = Result<(), Status>>,
 {
     let mut backoff = INITIAL_BACKOFF;
+    let mut failures = FailureStreak::default();
     loop {
         throttle.wait().await;
         match attempt().await {
             Ok(()) => return true,
             Err(status) if status.reason == Reason::NotFound => return false,
             Err(status) if is_retryable(&status) => {
-                tracing::debug!(what = report_name, %status, "failed to write node report; retrying")
+                log_retry!(failures, what = report_name, %status, "failed to write node report; retrying")
             }
             Err(status) => {
                 tracing::warn!(what = report_name, %status, "failed to write node report; giving up");

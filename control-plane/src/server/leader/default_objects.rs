@@ -1,7 +1,7 @@
 //! The objects of [`super::leader_objects`], as plain values.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
 use xebec_apiserver::authz::defaults;
@@ -41,18 +41,37 @@ pub(in crate::server) fn all(kubernetes_address: &str, service_cidrs: &[String])
 
 /// The backends of the `kubernetes` Service: the masters that advertise an IP address, grouped by family and port.
 /// Loopback addresses are excluded, because a client would connect to itself.
-pub(in crate::server) struct MasterEndpoints(BTreeMap<(bool, u16), Vec<IpAddr>>);
+pub(in crate::server) struct MasterEndpoints(BTreeMap<(bool, u16), Vec<Backend>>);
+
+struct Backend {
+    address: IpAddr,
+    is_ready: bool,
+}
 
 impl MasterEndpoints {
     /// Parses the masters' `host:port` addresses.
     pub(in crate::server) fn parse(masters: &[String]) -> MasterEndpoints {
-        let mut by_port: BTreeMap<(bool, u16), Vec<IpAddr>> = BTreeMap::new();
+        let mut by_port: BTreeMap<(bool, u16), Vec<Backend>> = BTreeMap::new();
         for endpoint in masters.iter().filter_map(|master| master.parse::<Endpoint>().ok()) {
             if let Some(address) = endpoint.host().parse::<IpAddr>().ok().filter(|address| !address.is_loopback()) {
-                by_port.entry((address.is_ipv6(), endpoint.port())).or_default().push(address);
+                by_port
+                    .entry((address.is_ipv6(), endpoint.port()))
+                    .or_default()
+                    .push(Backend { address, is_ready: true });
             }
         }
         MasterEndpoints(by_port)
+    }
+
+    /// Marks the masters at these `address:port`s as not ready. They stay listed, which keeps their ports reserved.
+    pub(in crate::server) fn with_unready(mut self, unready: &[String]) -> MasterEndpoints {
+        let unready: Vec<SocketAddr> = unready.iter().filter_map(|master| master.parse().ok()).collect();
+        for ((_, port), backends) in &mut self.0 {
+            for backend in backends {
+                backend.is_ready = !unready.contains(&SocketAddr::new(backend.address, *port));
+            }
+        }
+        self
     }
 
     /// Returns one EndpointSlice per address family and port. The first slice of the Service's family is named
@@ -71,10 +90,6 @@ impl MasterEndpoints {
     /// Returns the equivalent Endpoints for clients that do not use EndpointSlices, labelled so that it is not
     /// mirrored.
     pub(in crate::server) fn endpoints(&self) -> Value {
-        let subset = |((_, port), addresses): (&(bool, u16), &Vec<IpAddr>)| {
-            let addresses: Vec<Value> = addresses.iter().map(|address| json!({"ip": address.to_string()})).collect();
-            json!({"addresses": addresses, "ports": [https(*port)]})
-        };
         let mut endpoints = json!({
             "apiVersion": "v1",
             "kind": "Endpoints",
@@ -85,7 +100,7 @@ impl MasterEndpoints {
             },
         });
         if !self.0.is_empty() {
-            endpoints["subsets"] = self.0.iter().map(subset).collect();
+            endpoints["subsets"] = self.0.iter().map(|((_, port), backends)| subset(*port, backends)).collect();
         }
         endpoints
     }
@@ -101,13 +116,27 @@ pub(in crate::server) fn with_raft_ports(mut slice: Value, ports: &BTreeSet<u16>
     slice
 }
 
+fn subset(port: u16, backends: &[Backend]) -> Value {
+    let mut subset = json!({"ports": [https(port)]});
+    for (field, is_ready) in [("addresses", true), ("notReadyAddresses", false)] {
+        let listed = backends.iter().filter(|backend| backend.is_ready == is_ready);
+        let addresses: Vec<Value> = listed.map(|backend| json!({"ip": backend.address.to_string()})).collect();
+        if !addresses.is_empty() {
+            subset[field] = addresses.into();
+        }
+    }
+    subset
+}
+
 fn https(port: u16) -> Value {
     json!({"name": "https", "port": port, "protocol": "TCP"})
 }
 
-fn slice(name: &str, (is_v6, port): (bool, u16), addresses: &[IpAddr]) -> Value {
-    let conditions = json!({"ready": true, "serving": true, "terminating": false});
-    let endpoint = |address: &IpAddr| json!({"addresses": [address.to_string()], "conditions": conditions});
+fn slice(name: &str, (is_v6, port): (bool, u16), addresses: &[Backend]) -> Value {
+    let endpoint = |Backend { address, is_ready }: &Backend| {
+        let conditions = json!({"ready": is_ready, "serving": is_ready, "terminating": false});
+        json!({"addresses": [address.to_string()], "conditions": conditions})
+    };
     json!({
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",
@@ -294,5 +323,15 @@ mod tests {
         let masters = MasterEndpoints::parse(&["127.0.0.1:6443".to_owned()]);
         assert_eq!(masters.slices(Family::V4), Vec::<Value>::new());
         assert_eq!(masters.endpoints()["subsets"], Value::Null);
+    }
+
+    #[test]
+    fn unready_master_stays_listed() {
+        let all = ["10.0.0.1:6443", "10.0.0.2:6443"].map(str::to_owned);
+        let masters = MasterEndpoints::parse(&all).with_unready(&all[1..]);
+        let subset = json!({"addresses": [{"ip": "10.0.0.1"}], "notReadyAddresses": [{"ip": "10.0.0.2"}], "ports": [https(6443)]});
+        assert_eq!(masters.endpoints()["subsets"], json!([subset]));
+        let slice = &masters.slices(Family::V4)[0];
+        assert_eq!([0, 1].map(|index| slice["endpoints"][index]["conditions"]["ready"] == true), [true, false]);
     }
 }

@@ -23,6 +23,8 @@ use xebec_kinds::kinds::{self, ENDPOINT_SLICE, NAMESPACE};
 use xebec_model::networking::reserved_ports::RAFT_PORTS_ANNOTATION;
 use xebec_model::settings::security_settings;
 use xebec_model::{Reason, Status};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_store::Leadership;
 
 use super::default_objects;
@@ -38,6 +40,8 @@ pub(in crate::server) struct LeaderObjects {
     pub(in crate::server) registry: Registry,
     pub(in crate::server) leadership: watch::Receiver<Leadership>,
     pub(in crate::server) masters: watch::Receiver<Vec<String>>,
+    /// The masters that must get no connections, once that is known.
+    pub(in crate::server) unready: watch::Receiver<Option<Vec<String>>>,
     pub(in crate::server) raft_ports: Box<dyn Fn() -> BTreeSet<u16> + Send + Sync>,
     pub(in crate::server) addresses: MasterAddresses,
     pub(in crate::server) kubernetes_address: String,
@@ -54,12 +58,14 @@ pub(in crate::server) struct LeaderObjects {
 impl LeaderObjects {
     /// Runs until shutdown.
     pub(in crate::server) async fn run(mut self, shutdown: CancellationToken) {
+        let mut failures = FailureStreak::default();
         let work = async {
             while self.leadership.wait_for(|now| now.is_leader).await.is_ok() {
-                let delay = self.reconcile().await;
+                let delay = self.reconcile(&mut failures).await;
                 tokio::select! {
                     () = tokio::time::sleep(delay) => {}
                     changed = self.masters.changed() => if changed.is_err() { return },
+                    Ok(()) = self.unready.changed() => {}
                     Ok(()) = self.authentication.changed() => {}
                 }
             }
@@ -68,27 +74,42 @@ impl LeaderObjects {
     }
 
     /// Runs one pass and returns the delay until the next.
-    async fn reconcile(&mut self) -> Duration {
+    async fn reconcile(&mut self, failures: &mut FailureStreak) -> Duration {
         let masters = self.masters.borrow_and_update().clone();
         match self.ensure(&masters).await {
-            Ok(()) => RESYNC_INTERVAL,
+            Ok(()) => {
+                failures.reset();
+                RESYNC_INTERVAL
+            }
             Err(status) => {
-                tracing::debug!(%status, "failed to reconcile the default objects");
+                log_retry!(failures, %status, "failed to reconcile the default objects");
                 RETRY_DELAY
             }
         }
     }
 
     async fn ensure(&mut self, masters: &[String]) -> Result<(), Status> {
+        // The endpoints are urgent, and must not depend on the other objects, but a new cluster lacks their namespace.
+        let endpoints = self.sync_endpoints(masters).await;
         if !self.is_synced() {
             self.sync_defaults().await?;
         }
         self.ensure_security_settings().await?;
         let authentication = self.authentication.borrow_and_update().clone();
         self.create_or_update(authentication).await?;
-        let masters = self.addresses.resolve(masters).await;
-        self.ensure_endpoints(&masters).await?;
+        if endpoints.is_err() {
+            self.sync_endpoints(masters).await?;
+        }
         self.ensure_dns_service().await
+    }
+
+    async fn sync_endpoints(&mut self, masters: &[String]) -> Result<(), Status> {
+        let Some(unready) = self.unready.borrow_and_update().clone() else { return Ok(()) };
+        let mut resolved = self.addresses.resolve(masters).await;
+        // The name of a dead master may have disappeared with it.
+        let ready: Vec<String> = masters.iter().filter(|master| !unready.contains(master)).cloned().collect();
+        resolved.is_partial = self.addresses.cached(&ready).is_partial;
+        self.ensure_endpoints(&resolved, &self.addresses.cached(&unready).masters).await
     }
 
     /// Whether no kind of a default object has changed since the last sync, so that there is nothing to compare.
@@ -120,15 +141,16 @@ impl LeaderObjects {
 
     /// Updates the endpoints of the `kubernetes` Service. Existing ones are kept while a master's name cannot be
     /// resolved.
-    async fn ensure_endpoints(&self, masters: &ResolvedMasters) -> Result<(), Status> {
-        let endpoints = default_objects::MasterEndpoints::parse(&masters.masters).endpoints();
+    async fn ensure_endpoints(&self, masters: &ResolvedMasters, unready: &[String]) -> Result<(), Status> {
+        let backends = default_objects::MasterEndpoints::parse(&masters.masters).with_unready(unready);
+        let endpoints = backends.endpoints();
         let target = target_of(&endpoints)?;
         let current = self.registry.cache().get(target.kind, target.namespace.as_deref(), &target.name);
         if masters.is_partial && current.is_some() {
             return Ok(());
         }
         self.create_or_update(endpoints).await?;
-        let slices = default_objects::MasterEndpoints::parse(&masters.masters).slices(self.addresses.family);
+        let slices = backends.slices(self.addresses.family);
         for slice in &slices {
             self.create_or_update(default_objects::with_raft_ports(slice.clone(), &(self.raft_ports)())).await?;
         }
@@ -228,6 +250,7 @@ mod tests {
             registry: fixture.registry.clone(),
             leadership: watch::Sender::new(no_leader).subscribe(),
             masters: watch::Sender::new(Vec::new()).subscribe(),
+            unready: watch::Sender::new(None).subscribe(),
             raft_ports: Box::new(|| [6444, 7444].into()),
             addresses: MasterAddresses::new(Family::V4),
             kubernetes_address: "10.43.0.1".into(),
@@ -263,10 +286,10 @@ mod tests {
             xebec_model::networking::reserved_ports::raft_ports(slice.object.meta())
         };
         let mut leader = leader(&fixture);
-        leader.ensure_endpoints(&masters).await.unwrap();
+        leader.ensure_endpoints(&masters, &[]).await.unwrap();
         assert_eq!(published(), [6444, 7444].into());
         leader.raft_ports = Box::new(|| [6444].into());
-        leader.ensure_endpoints(&masters).await.unwrap();
+        leader.ensure_endpoints(&masters, &[]).await.unwrap();
         assert_eq!(published(), [6444].into());
     }
 

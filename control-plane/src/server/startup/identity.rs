@@ -26,7 +26,7 @@ use crate::server::error::ServerError;
 use crate::server::master_file::{Ipv6Cidrs, MasterFile, Phase};
 
 /// Longer than the 10 s within which a master responds to a join request.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(12);
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Keeps ids exactly representable in every JSON parser.
 const ID_BITS: u32 = 48;
@@ -139,11 +139,13 @@ async fn join_with_retries(config: &ServerConfig, to: &Join) -> Result<JoinCrede
     let mut wait = StartWait::new("the master in --server");
     // A master that responds is alive, and may be waiting for a leader.
     let has_answered = |error: &JoinError| matches!(error, JoinError::Refused { .. });
+    let cause =
+        |error: &JoinError| format!("{}; check --server, and that the master runs and its port is open", chain(error));
     loop {
         match joiner.join(&to.server, JOIN_TIMEOUT).await {
             Ok(joined) => return Ok(joined),
-            Err(error) if is_retryable(&error) && wait.should_retry(has_answered(&error)) => {
-                tracing::info!(server = %to.server, error = %chain(&error), "cannot join yet");
+            Err(error) if is_retryable(&error) && wait.because(cause(&error)).should_retry(has_answered(&error)) => {
+                tracing::debug!(server = %to.server, error = %chain(&error), "cannot join yet");
                 tokio::time::sleep(JOIN_RETRY_DELAY).await;
             }
             Err(error) => return Err(error.into()),

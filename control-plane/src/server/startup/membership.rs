@@ -88,8 +88,11 @@ async fn wait_until_added(
         };
         match request_add_member(file, address, masters).await {
             Ok(()) => return Ok(()),
-            Err(status) if is_transient(&status) && wait.should_retry(has_progressed(store, &mut revision)) => {
-                tracing::info!(master = address, reason = status.message(), "not a member yet");
+            Err(status)
+                if is_transient(&status)
+                    && wait.because(status.message().to_owned()).should_retry(has_progressed(store, &mut revision)) =>
+            {
+                tracing::debug!(master = address, reason = status.message(), "not a member yet");
                 sleep(RETRY_DELAY).await;
             }
             Err(status) => return Err(ServerError::AddMember { status: Box::new(status) }),

@@ -9,6 +9,8 @@ use xebec_apiserver::registry::{Registry, RequestContext, Target};
 use xebec_kinds::kinds::CONFIG_MAP;
 use xebec_model::Status;
 use xebec_model::settings::network_settings::{ENCRYPTION, Encryption, NAME, NAMESPACE};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 
 /// The same field manager as in Kubernetes.
 const FIELD_MANAGER: &str = "kube-apiserver";
@@ -17,9 +19,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Writes the setting, retrying until it succeeds or the master shuts down.
 pub(in crate::server) async fn set(registry: Registry, encryption: Encryption, shutdown: CancellationToken) {
+    let mut failures = FailureStreak::default();
     let work = async {
         while let Err(status) = write(&registry, encryption).await {
-            tracing::debug!(%status, "cannot set node-to-node encryption yet");
+            log_retry!(failures, %status, "cannot set node-to-node encryption yet");
             tokio::time::sleep(RETRY_DELAY).await;
         }
     };

@@ -4,21 +4,32 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use xebec_proto::retries::FailureStreak;
 
 /// Other masters that start at the same time show no progress until they listen, which takes minutes on a slow machine.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
-const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// One wait, made up of attempts that each have their own deadline.
 pub(in crate::server) struct StartWait {
     waiting_for: &'static str,
     progress_at: Instant,
-    logged_at: Instant,
+    failures: FailureStreak,
+    /// Why the last attempt failed, and what to do.
+    cause: Option<String>,
 }
 
 impl StartWait {
     pub(in crate::server) fn new(waiting_for: &'static str) -> Self {
-        Self { waiting_for, progress_at: Instant::now(), logged_at: Instant::now() }
+        let mut failures = FailureStreak::default();
+        // The first attempt may be slow, so its time counts too.
+        failures.failed();
+        Self { waiting_for, progress_at: Instant::now(), failures, cause: None }
+    }
+
+    /// Sets the cause that the next warning gives.
+    pub(in crate::server) fn because(&mut self, cause: String) -> &mut Self {
+        self.cause = Some(cause);
+        self
     }
 
     /// Whether to retry after a failed attempt. `has_progressed` resets the stall timeout.
@@ -27,9 +38,8 @@ impl StartWait {
         if has_progressed {
             self.progress_at = now;
         }
-        if now.duration_since(self.logged_at) >= LOG_INTERVAL {
-            tracing::warn!(waiting_for = self.waiting_for, "this master is still starting");
-            self.logged_at = now;
+        if self.failures.failed() {
+            tracing::warn!(waiting_for = self.waiting_for, cause = self.cause, "this master is still starting");
         }
         now.duration_since(self.progress_at) < STALL_TIMEOUT
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod address_lost;
 pub(crate) mod agent_killed;
+pub(crate) mod api_endpoints;
 pub(crate) mod container_killed;
 pub(crate) mod leader_killed;
 pub(crate) mod masters_restarted;

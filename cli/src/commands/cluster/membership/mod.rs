@@ -105,7 +105,14 @@ fn overview(status: &ClusterStatusResponse) -> String {
         failures.map(|snapshot| format!("ALARM:     snapshots fail on {}: {}", snapshot.master, snapshot.failure));
     let no_space = status.no_space.then(|| NO_SPACE_ALARM.to_owned());
     let rotation = rotation_notice(status.authority_stage()).map(|note| format!("NOTE:      {note}"));
-    for alarm in no_space.into_iter().chain(quota(status)).chain(failures).chain(expiry(status)).chain(rotation) {
+    for alarm in leader_alarm(status)
+        .into_iter()
+        .chain(no_space)
+        .chain(quota(status))
+        .chain(failures)
+        .chain(expiry(status))
+        .chain(rotation)
+    {
         head += &format!("\n{alarm}\n");
     }
     head += "\n";
@@ -116,6 +123,29 @@ fn overview(status: &ClusterStatusResponse) -> String {
         table.push(vec![name(member), role(member).to_owned(), state(member).to_owned(), matched, lag]);
     }
     format!("{}{}{}", print::escape(&head), table.render_with_header(), manifests(status))
+}
+
+/// Returns the names of the unreachable voters if the others are no majority.
+fn lost_quorum(status: &ClusterStatusResponse) -> Option<Vec<String>> {
+    let voters = status.members.iter().filter(|entry| entry.member.as_ref().is_some_and(|member| member.voter));
+    let missing: Vec<String> = voters.clone().filter(|entry| !entry.reachable).map(name).collect();
+    (status.leader_id == 0 && !missing.is_empty() && missing.len() * 2 >= voters.count()).then_some(missing)
+}
+
+fn leader_alarm(status: &ClusterStatusResponse) -> Option<String> {
+    let own = &status.answered_by;
+    match lost_quorum(status) {
+        Some(missing) => Some(format!(
+            "ALARM:     quorum is lost: {own} cannot reach {}. Pods keep running, but nothing can be changed.\n           \
+             Start or reconnect those masters. If they are lost for good, run `xebec cluster recover` on {own}.",
+            missing.join(" and ")
+        )),
+        None => (status.leader_id == 0).then(|| {
+            format!(
+                "WARNING:   {own} has no leader; if this lasts, check the PEER addresses in `xebec cluster members`"
+            )
+        }),
+    }
 }
 
 /// Formats the problems in the masters' manifest directories; empty if there are none.
@@ -183,6 +213,7 @@ fn document(status: &ClusterStatusResponse) -> Value {
         "clusterId": status.cluster_id,
         "answeredBy": status.answered_by,
         "leaderId": status.leader_id,
+        "quorumLost": lost_quorum(status).is_some(),
         "term": status.term,
         "revision": status.revision,
         "lastLogIndex": status.last_log_index,

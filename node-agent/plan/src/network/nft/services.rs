@@ -42,12 +42,13 @@ impl Services {
         self.master_endpoints().map(|endpoint| endpoint.address)
     }
 
-    /// Returns the API server endpoints.
+    /// Returns the API server endpoints, including those of masters that are down and need their ports to come back.
     pub fn master_endpoints(&self) -> impl Iterator<Item = Endpoint> {
         let (namespace, name) = API_SERVICE;
         let name = ServiceName { namespace: namespace.to_owned(), name: name.to_owned() };
-        let ports = self.all.get(&name).into_iter().flat_map(|service| &service.ports);
-        ports.flat_map(|port| &port.endpoints).copied()
+        let service = self.all.get(&name).into_iter();
+        let ready = service.clone().flat_map(|service| &service.ports).flat_map(|port| &port.endpoints);
+        ready.chain(service.flat_map(|service| service.leaving.values().flatten())).copied()
     }
 
     /// Returns the ports that no Service or `hostPort` may use.
@@ -334,6 +335,16 @@ mod tests {
         assert_eq!(conflict_count(&services), 1);
         services.remove(&masters);
         assert_eq!(conflict_count(&services), 0);
+    }
+
+    #[test]
+    fn master_that_is_down_is_still_a_master() {
+        let mut services = services();
+        let api = ServiceName { name: "kubernetes".into(), ..web() };
+        services.set(api.clone(), services.all()[&web()].clone());
+        assert!(services.change_endpoints(&api, &change(&[], &[1])));
+        assert!(services.change_terminating(&api, &change(&[1], &[])));
+        assert_eq!(services.master_endpoints().collect::<BTreeSet<_>>(), endpoints(&[1, 2]));
     }
 
     #[test]
