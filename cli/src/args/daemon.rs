@@ -36,13 +36,21 @@ pub(crate) struct ServerArguments {
     /// IP address or DNS name at which this master is reachable [default: the address of the default route]
     #[arg(long, env = "XEBEC_ADVERTISE_ADDRESS", value_name = "ADDRESS")]
     pub(crate) advertise_address: Option<String>,
+    /// Virtual IP address of the API: a free address in the masters' subnet, which the leader holds; `none` removes it.
+    /// Applies to the whole cluster [default: keep the current setting]
+    #[arg(long, env = "XEBEC_API_ADDRESS", value_name = "IP")]
+    pub(crate) api_address: Option<String>,
+    /// DNS name or load balancer that leads to the masters, for certificates, kubeconfigs and join commands; `none`
+    /// removes it. Applies to the whole cluster [default: keep the current setting]
+    #[arg(long, env = "XEBEC_API_HOST", value_name = "HOST[:PORT]")]
+    pub(crate) api_host: Option<String>,
     /// Create a new cluster, unless the data directory already holds one
     #[arg(long, env = "XEBEC_CLUSTER_INIT", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub(crate) cluster_init: Option<bool>,
-    /// URL of a master of the cluster to join, unless the data directory already holds a cluster
+    /// URL of a master of the cluster to join; a master that has joined looks there for its recovered cluster
     #[arg(long, env = "XEBEC_SERVER", value_name = "https://HOST:6443")]
     pub(crate) server: Option<String>,
-    /// Join token with the server role
+    /// Join token with the server role; with --cluster-init, the init token of `xebec token generate`
     #[arg(long, env = "XEBEC_TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
     /// File containing the join token; keeps the token out of the process list
@@ -382,6 +390,12 @@ pub(crate) struct DevArguments {
     /// IP address of the node, used by pods and the API [default: the address of the default route]
     #[arg(long, env = "XEBEC_NODE_ADDRESS", value_name = "IP")]
     pub(crate) node_address: Option<String>,
+    /// CIDR range for pod IPs [default: 10.42.0.0/16]
+    #[arg(long, value_name = "CIDR")]
+    pub(crate) cluster_cidr: Option<String>,
+    /// CIDR range for Service IPs [default: 10.43.0.0/16]
+    #[arg(long, value_name = "CIDR")]
+    pub(crate) service_cidr: Option<String>,
     /// Parent cgroup of all pods
     #[arg(long, env = "XEBEC_ROOT_CGROUP", value_name = "PATH", default_value = "xebec")]
     pub(crate) root_cgroup: String,

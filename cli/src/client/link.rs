@@ -27,7 +27,8 @@ pub(crate) struct Link {
 impl Link {
     /// Loads the kubeconfig that `connection` selects.
     pub(crate) fn of(connection: &Connection) -> Result<Link> {
-        let Credentials { endpoint, route, trust, auth: proof, namespace } = kubeconfig::load(connection)?;
+        let Credentials { endpoint, own_master, route, trust, auth: proof, namespace } = kubeconfig::load(connection)?;
+        let endpoint = own_master.clone().filter(|_| connection.is_fixed).unwrap_or(endpoint);
         // No failover if the user named a server explicitly, or without a cluster CA, which is needed to verify that
         // other masters belong to the same cluster.
         let skips_failover = connection.is_fixed || connection.given.server.is_some();
@@ -36,7 +37,11 @@ impl Link {
             ServerTrust::CaBundle(ca) if !skips_failover => MasterCache::for_cluster(ca, &endpoint, &route, cache_dir),
             _ => MasterCache::default(),
         };
-        let (route, identity) = (masters.extend(route), Identity::new(trust, proof)?);
+        let (mut route, identity) = (masters.extend(route), Identity::new(trust, proof)?);
+        if let Some(master) = own_master.filter(|_| !skips_failover) {
+            route.others.retain(|other| *other != master);
+            route.others.insert(0, master);
+        }
         Ok(Link { endpoint, route, identity, verbosity: connection.given.v, namespace, masters })
     }
 }

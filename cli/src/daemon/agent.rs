@@ -17,6 +17,7 @@ use xebec_node_agent::address_change::{self, DetectedAddresses};
 use xebec_node_agent::images::registry::{ProviderFiles, RegistryFiles};
 use xebec_node_agent::logs::Rotation;
 use xebec_node_agent::machine_state;
+use xebec_node_agent::node_info::host_check;
 use xebec_node_agent::{
     Agent, AgentConfig, EvictionOptions, EvictionRules, ReservedMemory, ReservedResources, ShutdownPeriods,
     TopologyPolicy, TopologyScope,
@@ -100,11 +101,12 @@ pub(crate) fn config(settings: AgentArguments) -> Result<AgentConfig> {
             (first, host::default_address_v6().filter(|_| first.is_ipv4()))
         }
     };
+    let token = needed_token(&settings)?;
     Ok(AgentConfig {
         node_name: settings.node_name.map_or_else(host::name, Ok)?,
         data_dir: settings.data_dir.unwrap_or_else(|| PathBuf::from(DATA_DIR)),
         servers: settings.server,
-        token: token(settings.token.as_deref(), settings.token_file.as_deref())?,
+        token,
         node_address,
         node_address_v6,
         external_addresses: external_addresses(&settings.node_external_ip)?,
@@ -320,6 +322,17 @@ fn token(direct: Option<&str>, file: Option<&std::path::Path>) -> Result<Option<
     let token = settings::token(direct, file)?;
     token.as_deref().map(|text| settings::join_token(text, "agent")).transpose()?;
     Ok(token)
+}
+
+/// Once the node has joined, its token is spent, and the file may have been removed or overwritten.
+fn needed_token(settings: &AgentArguments) -> Result<Option<String>, SettingsError> {
+    match token(settings.token.as_deref(), settings.token_file.as_deref()) {
+        Err(error) if host_check::has_joined(settings.data_dir.as_deref().unwrap_or(DATA_DIR.as_ref())) => {
+            tracing::info!(%error, "ignoring the token, because this node has already joined");
+            Ok(None)
+        }
+        token => token,
+    }
 }
 
 /// Validates the cluster domain. It is part of Service DNS names, so each label must be a valid DNS label.

@@ -8,5 +8,6 @@ mod kubelet_options;
 pub(crate) mod log;
 pub(crate) mod notify;
 pub(crate) mod server;
+pub(crate) mod server_options;
 pub(crate) mod signals;
 pub(crate) mod snapshots;

@@ -1,18 +1,21 @@
 //! Implements `xebec server`: converts the settings to a `ServerConfig` and runs a master.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use xebec_apiserver::audit::{AuditConfig, AuditDestination};
 use xebec_apiserver::authn::service_account::Issuers;
-use xebec_control_plane::server::{Join, Master, ServerConfig, Timing};
+use xebec_control_plane::server::{Master, ServerConfig, Timing, preflight};
 use xebec_model::networking::family::Cidrs;
 use xebec_model::settings::network_settings::Encryption;
+use xebec_node_agent::node_info::host_check::{self, Finding};
 use xebec_proto::session::HeartbeatInterval;
 
+use super::server_options::{join, options, saved};
 use super::signals::Signals;
 use super::{log, notify, snapshots};
 use crate::args::{ServerArguments, Span};
@@ -35,12 +38,19 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
     let file = arguments.config.as_deref().map(|named| install::file_of_unit(&InstallRoot::new(None), named));
     let settings = settings::resolve(&arguments, file.as_deref())?;
     let (to, mode) = (settings.write_kubeconfig.clone(), settings.write_kubeconfig_mode);
-    let config = config(settings)?;
+    let options = options(&settings)?;
+    let config = config(settings.clone())?;
+    if config.cluster_init
+        && let Some(finding) = check_ranges(&settings, &config).await.into_iter().find(Finding::is_failure)
+    {
+        bail!("{}: {}", finding.message, finding.remedy);
+    }
+    preflight(&config, &options).await?;
     log::announce_build();
     let mut copy = to.map(|to| AdminKubeconfigCopy::new(&config.data_dir, to).with_mode(mode));
     let mut shutdown_signal = pin!(signals.wait());
     loop {
-        let mut starting = Master::start(config.clone());
+        let mut starting = Master::start_with(config.clone(), options.clone());
         let master = tokio::select! {
             started = &mut starting => started.context("start the master")?,
             // Startup may wait minutes for other masters. If it is abandoned, the next start resumes it, as after a
@@ -72,7 +82,19 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
 
 /// Validates the settings without starting a master.
 pub(crate) fn check(settings: ServerArguments) -> Result<()> {
+    options(&settings)?;
     config(settings).map(drop)
+}
+
+/// Compares the ranges of a cluster that is yet to be created with this machine's networks. A master on loopback has
+/// nothing to do with those.
+pub(crate) async fn check_ranges(settings: &ServerArguments, config: &ServerConfig) -> Vec<Finding> {
+    let advertised = settings.advertise_address.as_ref().and_then(|address| address.parse::<IpAddr>().ok());
+    if saved(settings).is_some() || settings.server.is_some() || advertised.is_some_and(|address| address.is_loopback())
+    {
+        return Vec::new();
+    }
+    host_check::ranges(config.cluster_cidr, config.service_cidr).await
 }
 
 /// Builds the master's configuration. Unset settings get their default here or from `ServerConfig`.
@@ -84,6 +106,7 @@ pub(crate) fn config(settings: ServerArguments) -> Result<ServerConfig> {
     };
     let cluster_cidr = settings::cidrs("cluster-cidr", settings.cluster_cidr.as_deref(), defaults.cluster_cidr)?;
     let (node_heartbeat_interval, node_monitor_grace) = node_timing(&settings)?;
+    let saved_address = saved(&settings).map(|file| file.advertise_address);
     Ok(ServerConfig {
         listen: listen("listen", settings.listen.as_deref(), defaults.listen)?,
         peer_listen: listen("peer-listen", settings.peer_listen.as_deref(), defaults.peer_listen)?,
@@ -100,7 +123,8 @@ pub(crate) fn config(settings: ServerArguments) -> Result<ServerConfig> {
         })?,
         name: settings.name.map_or_else(host::name, Ok)?,
         data_dir: settings.data_dir.unwrap_or_else(|| PathBuf::from(DATA_DIR)),
-        advertise_address: advertise(settings.advertise_address, &cluster_cidr)?,
+        advertise_address: advertise(settings.advertise_address, &cluster_cidr)
+            .or_else(|error| saved_address.ok_or(error))?,
         cluster_init: settings.cluster_init.unwrap_or(false),
         extra_sans: settings.tls_san,
         node_heartbeat_interval,
@@ -190,26 +214,6 @@ fn audit(settings: &ServerArguments) -> AuditConfig {
 pub(crate) fn advertise(configured: Option<String>, cluster: &Cidrs) -> Result<String> {
     let default = || host::default_address(cluster.primary_family()).context("--advertise-address is needed");
     configured.map_or_else(|| Ok(default()?.to_string()), Ok)
-}
-
-/// `--server` and a token must be given together or not at all.
-fn join(settings: &ServerArguments) -> Result<Option<Join>, SettingsError> {
-    let token = settings::token(settings.token.as_deref(), settings.token_file.as_deref())?;
-    match (&settings.server, token) {
-        (None, None) => Ok(None),
-        (Some(server), Some(token)) => Ok(Some(Join {
-            server: settings::parse("server", server, "the address of a master, for example https://10.0.0.1:6443")?,
-            token: settings::join_token(&token, "server")?,
-        })),
-        (Some(_), None) => Err(SettingsError::Missing {
-            flag: "token",
-            reason: "joining requires a token; create one with `xebec token create --role server` on a master",
-        }),
-        (None, Some(_)) => Err(SettingsError::Missing {
-            flag: "server",
-            reason: "the token does not contain the address of the cluster",
-        }),
-    }
 }
 
 /// Redacts the value in an error, for values that may contain a password.

@@ -31,6 +31,7 @@ pub(crate) use user::UserAuth;
 use xebec_cli_input::text;
 use xebec_cli_input::yaml;
 use xebec_cli_input::yaml::YamlError;
+use xebec_control_plane::pki::kubeconfig::MASTER_EXTENSION;
 use xebec_proto::dial::{ProxyError, Route};
 use xebec_proto::endpoint::{Endpoint, EndpointError};
 
@@ -46,6 +47,8 @@ type ChainAndKey = (Vec<u8>, Vec<u8>);
 pub(crate) struct Credentials {
     /// Address of the API server.
     pub(crate) endpoint: Endpoint,
+    /// The master that wrote the kubeconfig, if `endpoint` is the address of all masters.
+    pub(crate) own_master: Option<Endpoint>,
     /// Proxy and TLS server name.
     pub(crate) route: Route,
     pub(crate) trust: ServerTrust,
@@ -197,10 +200,20 @@ fn resolve(config: &Config, wanted: Option<&str>, overrides: &ConfigOverrides) -
     Ok(Credentials {
         route: route(&context.cluster, &cluster, &endpoint)?,
         endpoint,
+        own_master: own_master(&cluster),
         trust: trust(&context.cluster, &cluster)?,
         auth: user::resolve_auth(&context.user, &user, &cluster, overrides.kuberc.as_deref())?,
         namespace: context.namespace.filter(|name| !name.is_empty()),
     })
+}
+
+/// Ignores the extension if the user has changed `server`, which may now be another cluster.
+fn own_master(cluster: &Cluster) -> Option<Endpoint> {
+    let found = cluster
+        .extensions
+        .iter()
+        .find(|entry| entry.name == MASTER_EXTENSION && entry.extension["server"] == cluster.server)?;
+    found.extension["master"].as_str()?.parse().ok()
 }
 
 /// Returns the named or the current context. With `--server` or `--cluster`, no context is required.

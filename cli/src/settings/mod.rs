@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use xebec_cli_input::text;
 use xebec_cli_input::yaml;
 use xebec_cli_input::yaml::YamlError;
+use xebec_control_plane::bootstrap::init_token::InitToken;
 use xebec_model::networking::family::Cidrs;
 use xebec_proto::token::{JoinToken, TokenError};
 
@@ -47,6 +48,8 @@ pub(crate) enum SettingsError {
         /// `server` or `agent`.
         role: &'static str,
     },
+    #[error("--token: the init token is for the one master with --cluster-init; this machine needs the {role} token")]
+    InitToken { role: &'static str },
     /// A required setting is missing.
     #[error("--{flag} is needed: {reason}")]
     Missing {
@@ -113,6 +116,9 @@ pub(crate) fn token(direct: Option<&str>, file: Option<&Path>) -> Result<Option<
 
 /// Parses the join token for this role.
 pub(crate) fn join_token(text: &str, role: &'static str) -> Result<JoinToken, SettingsError> {
+    if text.starts_with(InitToken::PREFIX) {
+        return Err(SettingsError::InitToken { role });
+    }
     text.parse().map_err(|reason| SettingsError::Token { reason, role })
 }
 

@@ -115,7 +115,12 @@ impl Masters {
 
     /// Restarts a master from its existing data directory.
     pub(crate) fn restart(&mut self, name: &str) {
-        self.spawn(name, &[], self.outputs(name));
+        self.restart_with(name, &[]);
+    }
+
+    /// Starts a master with only these flags and its data directory.
+    pub(crate) fn restart_with(&mut self, name: &str, flags: &[&str]) {
+        self.spawn(name, flags, self.outputs(name));
     }
 
     fn spawn(&mut self, name: &str, arguments: &[&str], [output, errors]: [Stdio; 2]) {

@@ -1,5 +1,6 @@
 //! End-to-end tests that run masters as processes on loopback and operate them with `xebec` commands.
 
+mod changed_settings;
 mod cluster_admin;
 mod command_line;
 mod credentials;

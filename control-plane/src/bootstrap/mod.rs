@@ -14,6 +14,7 @@
 //! Tokens are stored as salted hashes under [`tokens::PREFIX`], which no API serves.
 
 pub mod admit;
+pub mod init_token;
 pub mod limiter;
 pub mod names;
 pub mod record;

@@ -70,12 +70,10 @@ impl Tokens {
         if valid.len() >= MAX_TOKENS {
             return Err(TokensError::TooMany);
         }
-        let value = serde_json::to_vec(&record).expect("strings and timestamps always serialize to JSON");
-        let put = Op::Put { key: key(&record.id), value: value.into(), lease: 0 };
         let removals = expired.iter().take(MAX_TOKENS).map(|token| Op::Delete { key: key(&token.id) });
         let txn = Txn {
             compares: vec![Compare::absent(key(&record.id))],
-            success: removals.chain([put]).collect(),
+            success: removals.chain([put(&record)]).collect(),
             failure: Vec::new(),
         };
         self.store.txn(txn, deadline).await.map_err(write_error)?;
@@ -121,6 +119,11 @@ impl Tokens {
             .map(|found| parse(&found.value, &String::from_utf8_lossy(&found.key[PREFIX.len()..])))
             .collect()
     }
+}
+
+pub(super) fn put(record: &TokenRecord) -> Op {
+    let value = serde_json::to_vec(record).expect("strings and timestamps always serialize to JSON");
+    Op::Put { key: key(&record.id), value: value.into(), lease: 0 }
 }
 
 fn key(id: &str) -> Bytes {

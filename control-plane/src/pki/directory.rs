@@ -39,6 +39,15 @@ pub struct MasterNames {
     pub member: u64,
 }
 
+/// How clients reach whichever master is available.
+#[derive(Clone, Default)]
+pub(crate) struct SharedNames {
+    /// For the serving certificate.
+    pub(crate) names: Vec<String>,
+    /// For kubeconfigs and join commands.
+    pub(crate) url: Option<String>,
+}
+
 /// A master's certificates.
 pub struct Pki {
     pub(super) directory: PathBuf,
@@ -46,6 +55,7 @@ pub struct Pki {
     cas: watch::Sender<Arc<CaSet>>,
     /// TLS configuration of the API listener, whose trusted client CAs change with them.
     api: watch::Sender<Arc<ServerConfig>>,
+    shared_names: watch::Sender<SharedNames>,
     /// The ServiceAccount token keys at the time of loading.
     #[deprecated(note = "a rotation replaces the keys; use `Pki::token_keys`")]
     pub service_account_key: String,
@@ -64,7 +74,15 @@ pub struct Pki {
 impl Pki {
     /// Generates the CAs and its own certificates for the first master of a new cluster.
     pub fn create(data_dir: &Path, cluster_id: &str, names: &MasterNames, now: Timestamp) -> Result<Self, PkiError> {
-        let cas = CaSet::create(cluster_id, now)?;
+        Self::create_with(data_dir, CaSet::create(cluster_id, now)?, names, now)
+    }
+
+    pub(crate) fn create_with(
+        data_dir: &Path,
+        cas: CaSet,
+        names: &MasterNames,
+        now: Timestamp,
+    ) -> Result<Self, PkiError> {
         let directory = store_cas(data_dir, &cas)?;
         secrets_keys::write(&directory, &secrets_keys::first_key(&cas.token_keys.to_pem())?)?;
         for purpose in PURPOSES {
@@ -110,6 +128,19 @@ impl Pki {
         Ok(())
     }
 
+    /// Like [`Pki::load`], but first reissues this master's certificates that are missing or damaged.
+    pub(crate) fn load_or_reissue(data_dir: &Path, names: &MasterNames, now: Timestamp) -> Result<Self, PkiError> {
+        let directory = data_dir.join("pki");
+        let cas = CaSet::load(&directory)?;
+        for purpose in PURPOSES {
+            if let Err(error) = read_keyed(&directory, purpose).and_then(|keyed| ReloadableCert::new(&keyed)) {
+                tracing::warn!(%error, purpose = purpose.as_str(), "reissuing an unusable certificate");
+                write_keyed(&directory, purpose, &cas.for_purpose(purpose).issue(&own_leaf(names, purpose), now)?)?;
+            }
+        }
+        Self::load(data_dir)
+    }
+
     /// Loads the files of an earlier run.
     #[expect(deprecated, reason = "the field is set for callers that still read it")]
     pub fn load(data_dir: &Path) -> Result<Self, PkiError> {
@@ -118,6 +149,7 @@ impl Pki {
         let (cas, serving) = (CaSet::load(&directory)?, rotating(Purpose::Serving)?);
         Ok(Self {
             api: watch::Sender::new(own_tls::api_server(&cas.client, serving.clone())?),
+            shared_names: watch::Sender::default(),
             service_account_key: cas.token_keys.to_pem(),
             cas: watch::Sender::new(Arc::new(cas)),
             secrets_keys: Arc::new(secrets_keys::load(&directory)?),
@@ -149,6 +181,25 @@ impl Pki {
         self.api.subscribe()
     }
 
+    /// Sets the names that the next renewal puts into the serving certificate and the kubeconfig.
+    pub(crate) fn set_shared_names(&self, names: SharedNames) {
+        self.shared_names.send_replace(names);
+    }
+
+    /// Returns the URL that clients should use, given this master's own.
+    pub(crate) fn client_url(&self, own_url: &str) -> String {
+        self.shared_names.borrow().url.clone().unwrap_or_else(|| own_url.to_owned())
+    }
+
+    fn leaf(&self, names: &MasterNames, purpose: Purpose) -> Leaf {
+        let mut leaf = own_leaf(names, purpose);
+        if purpose == Purpose::Serving {
+            let shared = self.shared_names.borrow();
+            leaf.addresses.extend(shared.names.iter().filter(|name| !names.serving.contains(name)).cloned());
+        }
+        leaf
+    }
+
     /// Switches to these CAs.
     pub(super) fn activate_cas(&self, cas: CaSet) -> Result<(), PkiError> {
         let api = own_tls::api_server(&cas.client, self.serving.clone())?;
@@ -165,7 +216,7 @@ impl Pki {
             let current = read_keyed(&self.directory, purpose)?;
             let chain = tls::certificates(current.chain.as_bytes()).map_err(PkiError::pem("own certificate"))?;
             let is_signed = chain.last() == Some(cas.for_purpose(purpose).certificate());
-            if !is_signed || renewal::is_due(&chain[0], &own_leaf(names, purpose), now)? {
+            if !is_signed || renewal::is_due(&chain[0], &self.leaf(names, purpose), now)? {
                 self.issue(names, purpose, now)?;
                 renewed += 1;
             }
@@ -175,7 +226,7 @@ impl Pki {
 
     /// Reissues one certificate, on disk and in memory, regardless of its age.
     pub(super) fn issue(&self, names: &MasterNames, purpose: Purpose, now: Timestamp) -> Result<(), PkiError> {
-        let keyed = self.cas().for_purpose(purpose).issue(&own_leaf(names, purpose), now)?;
+        let keyed = self.cas().for_purpose(purpose).issue(&self.leaf(names, purpose), now)?;
         write_keyed(&self.directory, purpose, &keyed)?;
         self.rotating(purpose).replace(&keyed)
     }
@@ -192,7 +243,8 @@ impl Pki {
         let cas = self.cas();
         let admin = cas.client.issue(&leaf, now)?;
         let path = data_dir.join(KUBECONFIG);
-        files::write(&path, kubeconfig::render(server, &cas.serving.bundle(), &admin).as_bytes())?;
+        let text = kubeconfig::render_shared(&self.client_url(server), server, &cas.serving.bundle(), &admin);
+        files::write(&path, text.as_bytes())?;
         Ok(path)
     }
 

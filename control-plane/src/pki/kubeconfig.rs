@@ -3,14 +3,26 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::CertificateDer;
+use serde_json::json;
 use xebec_proto::join::ChainAndKey;
 use xebec_proto::tls;
 
 use super::CaSet;
 pub use crate::compat::deprecated_pki_kubeconfig_aliases::*;
 
+/// The cluster extension that names the `master` that wrote a kubeconfig, and the shared `server` that it applies to.
+/// Without a quorum no master holds the virtual address, and the CLI must still reach one.
+pub const MASTER_EXTENSION: &str = "xebec.dev/master";
+
 /// Renders a kubeconfig with one cluster, one user and one context, which is the current one.
 pub fn render(server: &str, serving_ca: &str, user: &ChainAndKey) -> String {
+    render_shared(server, server, serving_ca, user)
+}
+
+/// Like [`render`], for a `server` that may lead to other masters than this `master`.
+pub(super) fn render_shared(server: &str, master: &str, serving_ca: &str, user: &ChainAndKey) -> String {
+    let extensions = json!([{"name": MASTER_EXTENSION, "extension": {"server": server, "master": master}}]);
+    let extensions = if server == master { String::new() } else { format!("\n    extensions: {extensions}") };
     let (ca, certificate, key) = (encode(serving_ca), encode(&user.chain), encode(&user.key));
     format!(
         "apiVersion: v1
@@ -19,7 +31,7 @@ clusters:
 - name: xebec
   cluster:
     server: {server}
-    certificate-authority-data: {ca}
+    certificate-authority-data: {ca}{extensions}
 users:
 - name: xebec-admin
   user:

@@ -13,7 +13,7 @@ use xebec_proto::validity::Validity;
 
 use super::ca::common_name;
 use super::ca_set::PURPOSES;
-use super::directory::{KUBECONFIG, MasterNames};
+use super::directory::{KUBECONFIG, MasterNames, SharedNames};
 use super::{Pki, PkiError, files, kubeconfig};
 
 /// Purpose name of the administrator's certificate in the kubeconfig.
@@ -73,6 +73,13 @@ impl OwnCertificates {
         let renewed_own = self.pki.renew(&self.names, now)?;
         let admin = self.pki.renew_kubeconfig(&self.data_dir, &self.url, now)?;
         Ok(renewed_own + usize::from(admin))
+    }
+
+    /// Puts these names into the serving certificate, and into the kubeconfig unless it was removed.
+    pub(crate) fn set_shared_names(&self, names: SharedNames, now: Timestamp) -> Result<(), PkiError> {
+        self.pki.set_shared_names(names);
+        self.renew_due(now)?;
+        self.renew(ADMIN, now).map(drop)
     }
 
     /// Renews the certificate for this purpose, regardless of its age. Returns `None` if there is none.

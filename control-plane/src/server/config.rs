@@ -1,5 +1,6 @@
 //! The startup configuration of a master. Everything has a default except the name, data directory and address.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::token::JoinToken;
 pub use xebec_store::Timing;
 
+use crate::bootstrap::init_token::InitToken;
 use crate::cluster::quota::QuotaSetting;
 use crate::cluster::snapshots::SnapshotConfig;
 
@@ -30,8 +32,24 @@ pub struct Join {
     pub token: JoinToken,
 }
 
-/// The configuration of a master. On a restart, the cluster, name and addresses come from the data directory. Only
-/// `data_dir`, the listeners and the IPv6 CIDRs (which can be added to a cluster later) then apply.
+/// Settings beside [`ServerConfig`], for [`Master::start_with`](super::Master::start_with).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// The flags that the user has set, without dashes. Only those are compared with the data directory.
+    pub explicit_flags: BTreeSet<String>,
+    /// Sets or removes the cluster's virtual address. `None` keeps the current setting.
+    pub api_address: Option<Option<IpAddr>>,
+    /// Like `api_address`, for a name that leads to the masters: `HOST` or `HOST:PORT`.
+    pub api_host: Option<Option<String>>,
+    /// Where a master without a leader looks for its recovered cluster.
+    pub contact: Option<Endpoint>,
+    /// The secrets for a new cluster.
+    pub init_token: Option<InitToken>,
+}
+
+/// The configuration of a master. On a restart, the cluster, name and IPv4 CIDRs come from the data directory, and so
+/// does the advertise address unless [`StartOptions::explicit_flags`] names it.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// Unique among the masters; a DNS label.

@@ -20,10 +20,10 @@ use xebec_proto::v1::ClusterStatusResponse;
 pub use xebec_store::{KeyUsage, StateSummary};
 use xebec_store::{Member, RebuildOptions, SavedState};
 
-use super::config::ServerConfig;
+use super::config::{ServerConfig, StartOptions};
 use super::error::ServerError;
 use super::master_file::{Ipv6Cidrs, MasterFile, Phase};
-use super::startup::{identity, membership_check, networks};
+use super::startup::{identity, membership_check, networks, saved_settings};
 use crate::cluster::peers::MasterClient;
 use crate::cluster::recovery::{quorum_with_self, quorum_without_self};
 pub use crate::compat::deprecated_server_disaster_aliases::*;
@@ -80,13 +80,34 @@ fn read(file: &Path) -> Result<SavedState, ServerError> {
 /// Turns the state of a stopped master into a single-member cluster that is writable as soon as it starts. Fails if
 /// this master and the reachable ones still form a quorum.
 pub async fn recover(data_dir: &Path) -> Result<RecoveredCluster, ServerError> {
+    recover_with(&ServerConfig { data_dir: data_dir.to_owned(), ..ServerConfig::default() }, &StartOptions::default())
+        .await
+}
+
+/// Like [`recover`], at the addresses that the explicit flags give.
+pub async fn recover_with(config: &ServerConfig, flags: &StartOptions) -> Result<RecoveredCluster, ServerError> {
+    let data_dir = &config.data_dir;
     let file = MasterFile::load(data_dir)?.ok_or_else(|| ServerError::NoCluster { path: data_dir.to_owned() })?;
     let masters = MasterClient::new(tls::api_client(&Pki::load(data_dir)?)?);
     let responses = masters.query_statuses(&membership_check::known_others(data_dir, &file.api_address())?).await;
     match quorum_with_self(&responses, &file.cluster_id) {
         Some(masters) => Err(ServerError::NotLost { masters }),
-        None => force_recover(data_dir, file).await,
+        None => force_recover(data_dir, moved(&file, config, flags)?).await,
     }
+}
+
+fn moved(saved: &MasterFile, config: &ServerConfig, flags: &StartOptions) -> Result<MasterFile, ServerError> {
+    let file = saved_settings::with_addresses(saved, config, flags);
+    identity::check(&ServerConfig { advertise_address: file.advertise_address.clone(), ..ServerConfig::default() })?;
+    Ok(file)
+}
+
+/// After a recovery or restore, returns warnings about ignored flags and about an address that is not this machine's.
+pub async fn warnings(config: &ServerConfig, flags: &StartOptions) -> Vec<String> {
+    let Ok(Some(file)) = MasterFile::load(&config.data_dir) else { return Vec::new() };
+    let mut warnings = saved_settings::ignored_flags(&file, config, flags);
+    warnings.extend(saved_settings::foreign_address_warning(&file.advertise_address).await);
+    warnings
 }
 
 /// Like [`recover`], but without checking the other masters.
@@ -109,13 +130,23 @@ pub async fn restore_and_report(
     from: &Path,
     options: &RestoreOptions,
 ) -> Result<(RecoveredCluster, Vec<String>), ServerError> {
+    restore_with(from, options, &StartOptions::default()).await
+}
+
+/// Like [`restore_and_report`], at the addresses that the explicit flags give, even in an existing data directory.
+pub async fn restore_with(
+    from: &Path,
+    options: &RestoreOptions,
+    flags: &StartOptions,
+) -> Result<(RecoveredCluster, Vec<String>), ServerError> {
     let data_dir = &options.data_dir;
     let snapshot = read(from)?;
     check_keys(&snapshot, options)?;
-    let file = match MasterFile::load(data_dir)? {
+    let saved = match MasterFile::load(data_dir)? {
         Some(file) => file,
         None => new_master_file(&options.config)?,
     };
+    let file = moved(&saved, &options.config, flags)?;
     if let Some(source) = &options.pki {
         let config = ServerConfig {
             name: file.name.clone(),
@@ -125,8 +156,9 @@ pub async fn restore_and_report(
         Pki::restore_from(data_dir, source, &identity::names(&config, &file), Timestamp::now())?;
     }
     let responses = query_old_masters(data_dir, &file, &snapshot).await?;
-    let (same_cluster, unrelated): (Vec<_>, Vec<_>) =
-        responses.into_iter().partition(|response| has_member_at_our_address(response, &file));
+    let (same_cluster, unrelated): (Vec<_>, Vec<_>) = responses
+        .into_iter()
+        .partition(|response| [&saved, &file].iter().any(|file| has_member_at_our_address(response, file)));
     if let Some(masters) =
         same_cluster.iter().find_map(|response| quorum_without_self(&same_cluster, &response.cluster_id))
     {
@@ -183,12 +215,7 @@ fn rebuild_options(data_dir: &Path, file: &MasterFile) -> RebuildOptions {
     RebuildOptions {
         data_dir: data_dir.join("store"),
         cluster_id: uuid::Uuid::new_v4().to_string(),
-        member: Member {
-            id: identity::random_member_id(),
-            name: file.name.clone(),
-            peer_address: file.peer_address(),
-            api_address: file.api_address(),
-        },
+        member: Member { id: identity::random_member_id(), ..file.member() },
         skip_revisions: SKIPPED_REVISIONS,
     }
 }

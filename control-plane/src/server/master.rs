@@ -25,15 +25,17 @@ use xebec_apiserver::encryption;
 use xebec_store::{Environment, PeerTls, Store, StoreConfig, StoreError, Tuning};
 
 use super::assembly::Assembly;
-use super::config::ServerConfig;
+use super::config::{ServerConfig, StartOptions};
 use super::error::ServerError;
 use super::health::{Health, Tasks};
 use super::listener::{Listener, file_descriptors};
 use super::master_file::{MasterFile, Phase};
 use super::secrets::SecretsEncryptionManager;
+use super::shared_address::holder::AddressHolder;
+use super::shared_address::{SharedAddress, SharedAddressSync};
 use super::startup::identity::{MasterIdentity, establish, random_member_id, rename_to_old, save_phase};
 use super::startup::membership_check::{MembershipCheck, MembershipLoss};
-use super::startup::{ipv6, membership, membership_check, rebuild};
+use super::startup::{ipv6, membership, membership_check, rebuild, saved_settings};
 use super::{ca_rotation, disaster, view};
 use crate::bootstrap::record::{DEFAULT_TTL, TokenRole};
 use crate::bootstrap::tokens::Tokens;
@@ -81,24 +83,30 @@ impl Master {
     /// in each caller.
     #[inline(never)]
     pub fn start(config: ServerConfig) -> BoxFuture<'static, Result<Self, ServerError>> {
-        Box::pin(Self::start_or_rebuild(config))
+        Self::start_with(config, StartOptions::default())
     }
 
-    async fn start_or_rebuild(config: ServerConfig) -> Result<Self, ServerError> {
-        match Self::start_once(config.clone()).await {
+    /// Like [`Master::start`], with further settings. Call [`preflight`](super::preflight) first.
+    #[inline(never)]
+    pub fn start_with(config: ServerConfig, options: StartOptions) -> BoxFuture<'static, Result<Self, ServerError>> {
+        Box::pin(Self::start_or_rebuild(config, options))
+    }
+
+    async fn start_or_rebuild(config: ServerConfig, options: StartOptions) -> Result<Self, ServerError> {
+        match Self::start_once(config.clone(), &options).await {
             Err(ServerError::Store { source: StoreError::Corrupt { path, reason }, .. }) => {
                 rebuild::leave(&config.data_dir, path, reason).await?;
-                Self::start_once(config).await
+                Self::start_once(config, &options).await
             }
             started => started,
         }
     }
 
-    async fn start_once(config: ServerConfig) -> Result<Self, ServerError> {
-        let MasterIdentity { mut file, pki, names, api, peers } = establish(&config).await?;
+    async fn start_once(config: ServerConfig, options: &StartOptions) -> Result<Self, ServerError> {
+        let MasterIdentity { mut file, pki, names, api, peers } = establish(&config, options).await?;
         let masters = MasterClient::new(tls::api_client(&pki)?);
         switch_if_superseded(&config, &mut file, &masters).await?;
-        let own_certificates = own_certificates(&config, &file, &pki, names, &masters).await?;
+        let own_certificates = own_certificates(&config, options, &file, &pki, names, &masters).await?;
         let cache = Cache::with_keys(config.history, pki.secrets_keys.clone());
         let store = Store::open(store_config(&config, &file, &pki, peers, cache.clone())?)
             .await
@@ -109,11 +117,10 @@ impl Master {
             pki: pki.clone(),
             masters: masters.clone(),
         };
-        if let Err(error) = prepare(&secrets, &config, &mut file).await {
+        if let Err(error) = prepare(&secrets, &config, options, &mut file).await {
             store.shutdown().await;
             return Err(error);
         }
-        let is_new_cluster = file.phase == Phase::Founding;
         let (known, known_masters) = watch::channel(view::masters(&store.status()));
         let recovery = Arc::new(Notify::new());
         let assembly = Assembly {
@@ -134,33 +141,52 @@ impl Master {
         let listener = Listener::new(api, pki.api_server(), handler, max_connections)?;
         tasks.spawn(listener.run(shutdown.clone()));
         tasks.spawn(view::watch_masters(store.clone(), known, shutdown.clone()));
+        let shared = SharedAddressSync::new(&store, &own_certificates, &config.data_dir, &file, options);
+        let holder =
+            AddressHolder { store: store.clone(), listen: file.listen, warnings: serving.hub.warnings().clone() };
+        tasks.spawn(holder.run(shared.current.subscribe(), shutdown.clone()));
         tasks.spawn(renew_certificates(own_certificates, shutdown.clone()));
         let (loss_sender, loss) = watch::channel(None);
         let drain = CancellationToken::new();
         let serving = tokio::spawn(serving.run(drain.clone()));
-        let mut master = Self {
-            data_dir: config.data_dir,
-            file: file.clone(),
-            store,
-            join_commands: None,
-            shutdown,
-            tasks,
-            drain,
-            serving,
-            loss,
-        };
-        let completed = membership::complete(&mut file, &masters, &master.data_dir, &master.store).await;
-        let result = match completed {
-            Ok(()) if is_new_cluster => master.bootstrap_cluster(pki, cache).await,
-            other => other,
-        };
-        if let Err(error) = result {
+        let data_dir = config.data_dir;
+        let mut master = Self { data_dir, file, store, join_commands: None, shutdown, tasks, drain, serving, loss };
+        if let Err(error) = master.become_member(&secrets, options, shared).await {
             master.shutdown().await;
             return Err(error);
         }
-        master.file = file;
-        master.watch_membership(masters, recovery, loss_sender);
+        master.watch_membership(masters, options, recovery, loss_sender);
         Ok(master)
+    }
+
+    async fn become_member(
+        &mut self,
+        parts: &SecretsEncryptionManager,
+        options: &StartOptions,
+        mut shared: SharedAddressSync,
+    ) -> Result<(), ServerError> {
+        let SecretsEncryptionManager { masters, pki, cache, .. } = parts;
+        let phase = self.file.phase.clone();
+        membership::complete(&mut self.file, masters, &self.data_dir, &self.store).await?;
+        if phase == Phase::Founding {
+            self.wait_for_default_objects(cache.clone()).await?;
+        }
+        if phase == Phase::Founding && options.init_token.is_none() {
+            self.create_join_commands(pki.clone()).await?;
+        }
+        // The caller copies the kubeconfig next.
+        if phase != Phase::Member {
+            shared.sync().await;
+        }
+        self.tasks.spawn(self.shutdown.clone().run_until_cancelled_owned(shared.run()));
+        let publishing = membership::publish_addresses(
+            self.file.clone(),
+            masters.clone(),
+            self.data_dir.clone(),
+            self.store.clone(),
+        );
+        self.tasks.spawn(self.shutdown.clone().run_until_cancelled_owned(publishing));
+        Ok(())
     }
 
     /// Waits until this master no longer belongs to its cluster. The caller must then call [`Master::step_down`].
@@ -192,6 +218,7 @@ impl Master {
     fn watch_membership(
         &self,
         masters: MasterClient,
+        options: &StartOptions,
         recovery: Arc<Notify>,
         loss_sender: watch::Sender<Option<MembershipLoss>>,
     ) {
@@ -199,6 +226,7 @@ impl Master {
             store: self.store.clone(),
             masters,
             own_address: self.file.api_address(),
+            contact: options.contact.as_ref().map(ToString::to_string),
             data_dir: self.data_dir.clone(),
             recovery,
         };
@@ -252,8 +280,8 @@ impl Master {
         self.store.shutdown().await;
     }
 
-    /// For a new cluster: waits for a leader and the default objects, then creates the initial join tokens.
-    async fn bootstrap_cluster(&mut self, pki: Arc<Pki>, cache: Arc<Cache>) -> Result<(), ServerError> {
+    /// For a new cluster: waits for a leader and the default objects.
+    async fn wait_for_default_objects(&self, cache: Arc<Cache>) -> Result<(), ServerError> {
         let health = Health { store: self.store.clone(), cache, tasks: Tasks::new(), log: Arc::default() };
         let mut revision = health.cache.revision();
         while tokio::time::timeout(BOOTSTRAP_STALL_TIMEOUT, health.ready()).await.is_err() {
@@ -261,8 +289,12 @@ impl Master {
                 return Err(ServerError::NoLeader { seconds: BOOTSTRAP_STALL_TIMEOUT.as_secs() });
             }
         }
+        Ok(())
+    }
+
+    async fn create_join_commands(&mut self, pki: Arc<Pki>) -> Result<(), ServerError> {
+        let url = pki.client_url(&format!("https://{}", self.file.api_address()));
         let tokens = Tokens::new(self.store.clone(), pki);
-        let url = format!("https://{}", self.file.api_address());
         let mut commands = Vec::new();
         for role in [TokenRole::Server, TokenRole::Agent] {
             let deadline = Instant::now() + TOKEN_TIMEOUT;
@@ -279,6 +311,7 @@ impl Master {
 /// Brings the certificates and the admin kubeconfig up to date, once the member id is final.
 async fn own_certificates(
     config: &ServerConfig,
+    options: &StartOptions,
     file: &MasterFile,
     pki: &Arc<Pki>,
     mut names: MasterNames,
@@ -288,6 +321,7 @@ async fn own_certificates(
         ca_rotation::trust_newest(pki, masters, known).await?;
     }
     names.member = file.node_id;
+    pki.set_shared_names(SharedAddress::at_start(&config.data_dir, file, options).names(file.listen.port()));
     pki.renew(&names, Timestamp::now())?;
     let kubeconfig_url = format!("https://{}", file.api_address());
     pki.write_kubeconfig(&config.data_dir, &kubeconfig_url, Timestamp::now())?;
@@ -299,9 +333,18 @@ async fn own_certificates(
 async fn prepare(
     secrets: &SecretsEncryptionManager,
     config: &ServerConfig,
+    options: &StartOptions,
     file: &mut MasterFile,
 ) -> Result<(), ServerError> {
+    for warning in saved_settings::ignored_flags(file, config, options) {
+        tracing::warn!("{warning}");
+    }
     secrets.prepare(&file.phase).await?;
+    // Machines may already be trying these tokens, and give up if one is unknown.
+    if let Some(token) = options.init_token.as_ref().filter(|_| file.phase == Phase::Founding) {
+        let written = membership::write_with_retries(&secrets.store, &token.activation(Timestamp::now())).await;
+        written.map_err(|source| ServerError::Store { operation: "record the join tokens", source })?;
+    }
     ipv6::sync_cidrs(&secrets.store, config, file).await
 }
 
@@ -314,7 +357,7 @@ async fn switch_if_superseded(
     if file.phase != Phase::Member {
         return Ok(());
     }
-    let found = membership_check::left_behind(&config.data_dir, &file.cluster_id, &file.api_address(), masters).await?;
+    let found = membership_check::left_behind(&config.data_dir, &file.cluster_id, &file.api_address(), masters).await;
     found.map_or(Ok(()), |loss| switch_to_successor(file, loss, &config.data_dir))
 }
 

@@ -10,6 +10,7 @@ use ipnetwork::{Ipv4Network, Ipv6Network};
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use xebec_model::networking::family::Cidrs;
+use xebec_store::Member;
 
 use super::error::ServerError;
 use crate::pki::files;
@@ -128,6 +129,15 @@ impl MasterFile {
     /// Returns the advertised `host:port` of this master's Raft listener.
     pub fn peer_address(&self) -> String {
         self.advertised(self.peer_listen.port())
+    }
+
+    pub(super) fn member(&self) -> Member {
+        Member {
+            id: self.node_id,
+            name: self.name.clone(),
+            peer_address: self.peer_address(),
+            api_address: self.api_address(),
+        }
     }
 
     fn advertised(&self, port: u16) -> String {

@@ -22,16 +22,18 @@ pub mod master_file;
 pub mod request_handler;
 mod secrets;
 mod serving;
+mod shared_address;
 pub mod slow_clients;
 mod snapshots;
 mod startup;
 mod store_quota;
 mod view;
 
-pub use config::{Join, ServerConfig, Timing};
+pub use config::{Join, ServerConfig, StartOptions, Timing};
 pub use disaster::{RecoveredCluster, RestoreOptions};
 pub use error::ServerError;
 pub use master::{JoinCommands, Master};
 pub use startup::membership_check::MembershipLoss;
+pub use startup::preflight::{PreflightError, preflight};
 
 pub use crate::compat::deprecated_server_aliases::*;

@@ -44,8 +44,10 @@ mod links;
 mod nftables;
 
 mod abusive_pods;
+pub mod host_networks;
 mod programmer;
 pub mod uninstall;
+pub mod virtual_address;
 
 mod node_network;
 

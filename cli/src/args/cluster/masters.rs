@@ -22,6 +22,18 @@ pub(crate) enum TokenCommand {
         #[arg(long, default_value = "")]
         description: String,
     },
+    /// Generate the tokens of a cluster that does not exist yet, so that all its machines can start at once
+    ///
+    /// The master with --cluster-init gets the init token, the other masters the server token, and workers the agent
+    /// token. The init token contains a CA's key, and stays secret for the cluster's lifetime.
+    Generate {
+        /// How long the join tokens are valid after the cluster is created
+        #[arg(long, default_value = "24h", value_name = "DURATION")]
+        ttl: Span,
+        /// Output format; the default is shell variables
+        #[arg(short, long, value_enum, default_value = "table", hide_default_value = true)]
+        output: Output,
+    },
     /// List tokens, without their secrets
     List(StatusArguments),
     /// Delete a join token so that it can no longer be used
@@ -72,9 +84,15 @@ pub(crate) enum ClusterCommand {
     /// the other masters come back, they join the new cluster automatically. The command fails while a majority of the
     /// masters is responding.
     Recover {
-        /// Data directory of the master
-        #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR", default_value = "/var/lib/xebec/server")]
-        data_dir: PathBuf,
+        /// Data directory of the master [default: /var/lib/xebec/server]
+        #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR")]
+        data_dir: Option<PathBuf>,
+        /// Configuration file of the master [default: /etc/xebec/server.yaml, if it exists]
+        #[arg(long, env = "XEBEC_CONFIG", value_name = "FILE")]
+        config: Option<PathBuf>,
+        /// New address of the master, which must be stopped [default: its present address]
+        #[arg(long, value_name = "ADDRESS")]
+        advertise_address: Option<String>,
     },
 }
 
@@ -112,11 +130,11 @@ pub(crate) struct SourceArguments {
     /// A file, the name of a snapshot on this master or in the store, or s3://BUCKET/…/NAME
     #[arg(value_name = "FILE|NAME|ADDRESS")]
     pub(crate) snapshot: PathBuf,
-    /// Data directory of the master; a restore preserves an existing store in it as `store.old`
-    #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR", default_value = "/var/lib/xebec/server")]
-    pub(crate) data_dir: PathBuf,
-    /// Configuration file of the master; only its snapshot settings are used [default: /etc/xebec/server.yaml, if it
-    /// exists]
+    /// Data directory of the master; a restore preserves an existing store in it as `store.old` [default:
+    /// /var/lib/xebec/server]
+    #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Configuration file of the master [default: /etc/xebec/server.yaml, if it exists]
     #[arg(long, env = "XEBEC_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Directory of the master's local snapshots [default: snapshots in the data directory]
@@ -179,14 +197,13 @@ pub(crate) struct RestoreArguments {
     /// Name of the master, if the data directory is new [default: the hostname]
     #[arg(long)]
     pub(crate) name: Option<String>,
-    /// Address that other machines use to reach the master, if the data directory is new [default: the address of the
-    /// default route]
+    /// Address that other machines use to reach the master [default: its present address, or that of the default route]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) advertise_address: Option<String>,
-    /// Listen address for the API, if the data directory is new [default: 0.0.0.0:6443]
+    /// Listen address for the API [default: the present one, or 0.0.0.0:6443]
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub(crate) listen: Option<String>,
-    /// Listen address for Raft, if the data directory is new [default: 0.0.0.0:6444]
+    /// Listen address for Raft [default: the present one, or 0.0.0.0:6444]
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub(crate) peer_listen: Option<String>,
     /// Pod CIDR, if the data directory is new; must match the original cluster [default: 10.42.0.0/16]

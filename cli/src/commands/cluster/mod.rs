@@ -4,6 +4,7 @@ pub(super) mod certificate;
 pub(super) mod cluster_info;
 pub(super) mod cordon;
 pub(super) mod drain;
+mod master_settings;
 pub(crate) mod membership;
 pub(super) mod nodes;
 pub(crate) mod secrets_encryption;

@@ -1,7 +1,10 @@
 //! Implements `xebec token`: manages join tokens and revokes bootstrap tokens.
 
 use anyhow::{Context, Result, ensure};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use xebec_control_plane::bootstrap::init_token::InitToken;
+use xebec_control_plane::bootstrap::record::MAX_TTL;
 use xebec_proto::v1::{CreateTokenRequest, DeleteTokenRequest, ListTokensRequest, Role, Target, Token};
 
 use crate::args::{Connection, Output, RoleName, Span, TokenCommand};
@@ -10,13 +13,25 @@ use crate::commands::wants_document;
 use crate::print::{self, Table};
 
 pub(crate) async fn run(connection: &Connection, command: TokenCommand) -> Result<()> {
-    let session = Session::open(connection).await?;
+    let session = Session::open(connection);
     match command {
-        TokenCommand::Create { role, ttl, description } => create(&session, role, ttl, description).await,
-        TokenCommand::List(arguments) => list(&session, arguments.output).await,
-        TokenCommand::Delete { id } => delete(&session, id).await,
-        TokenCommand::Revoke { id } => revoke(&session, &id).await,
+        TokenCommand::Generate { ttl, output } => generate(ttl, output),
+        TokenCommand::Create { role, ttl, description } => create(&session.await?, role, ttl, description).await,
+        TokenCommand::List(arguments) => list(&session.await?, arguments.output).await,
+        TokenCommand::Delete { id } => delete(&session.await?, id).await,
+        TokenCommand::Revoke { id } => revoke(&session.await?, &id).await,
     }
+}
+
+fn generate(ttl: Span, output: Output) -> Result<()> {
+    let ttl = SignedDuration::try_from(ttl.0).ok().filter(|ttl| ttl.is_positive() && *ttl <= MAX_TTL);
+    let (init, [server, agent]) =
+        InitToken::generate(ttl.context("--ttl must be above zero and at most one year")?, Timestamp::now())?;
+    let [init, server, agent] = [init.reveal(), server.reveal(), agent.reveal()];
+    if wants_document(output) {
+        return print::out(&print::document(&json!({"init": init, "server": server, "agent": agent}), output)?);
+    }
+    print::line(&format!("INIT_TOKEN={init}\nSERVER_TOKEN={server}\nAGENT_TOKEN={agent}"))
 }
 
 async fn create(session: &Session, role: RoleName, ttl: Span, description: String) -> Result<()> {

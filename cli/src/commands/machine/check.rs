@@ -24,6 +24,8 @@ use crate::{print, settings};
 #[derive(Default)]
 pub(crate) struct Checks {
     findings: Vec<Finding>,
+    /// The findings about the pod and Service ranges.
+    pub(crate) ranges: Vec<Finding>,
     /// Masters that must be reachable.
     masters: Vec<String>,
 }
@@ -40,7 +42,7 @@ pub(crate) async fn run(arguments: &CheckArguments) -> Result<ExitCode> {
     };
     let mut checks = Checks::default();
     if is_wanted(Role::Server) {
-        checks.server(read(file(Role::Server))?)?;
+        checks.server(read(file(Role::Server))?).await?;
     }
     if role_is_unknown {
         // The machine may be intended as a worker only, so master failures are just warnings.
@@ -70,12 +72,15 @@ fn read<S: DeserializeOwned + Default>(file: Option<PathBuf>) -> Result<S> {
 
 impl Checks {
     /// Adds the checks for a master with these settings.
-    pub(crate) fn server(&mut self, settings: ServerArguments) -> Result<()> {
+    pub(crate) async fn server(&mut self, settings: ServerArguments) -> Result<()> {
         self.masters.extend(settings.server.clone());
         // The checks need neither the join settings nor the advertise address, and either may still be missing.
         let advertise_address = Some("127.0.0.1".to_owned());
-        let settings = ServerArguments { server: None, token: None, token_file: None, advertise_address, ..settings };
-        self.listeners(&daemon::server::config(settings)?, "server");
+        let complete =
+            ServerArguments { server: None, token: None, token_file: None, advertise_address, ..settings.clone() };
+        let config = daemon::server::config(complete)?;
+        self.listeners(&config, "server");
+        self.ranges = daemon::server::check_ranges(&settings, &config).await;
         Ok(())
     }
 
@@ -99,6 +104,19 @@ impl Checks {
         let config = daemon::agent::config(AgentArguments { token: None, token_file: None, ..settings })?;
         self.node(&config, path, "agent").await;
         self.masters.extend(host_check::known_masters(&config));
+        if host_check::has_joined(&config.data_dir) {
+            self.ranges = host_check::joined_ranges(&config).await;
+        } else if self.ranges.is_empty() && config.cni.is_none() {
+            let defaults = xebec_control_plane::server::ServerConfig::default();
+            let findings = host_check::ranges(defaults.cluster_cidr, defaults.service_cidr).await.into_iter();
+            // An existing cluster may have other ranges, which the agent checks when it joins.
+            let assumed = |finding: Finding| Finding { message: format!("the default {}", finding.message), ..finding };
+            let has_cluster = !self.masters.is_empty();
+            self.ranges = findings
+                .map(assumed)
+                .map(|finding| if has_cluster { finding.into_warning() } else { finding })
+                .collect();
+        }
         Ok(())
     }
 
@@ -115,7 +133,13 @@ impl Checks {
 
     /// Runs the clock and master connectivity checks, and returns all findings.
     async fn finish(&self) -> Vec<Finding> {
-        [self.findings.clone(), vec![host_check::clock()], host_check::masters(&self.masters).await].concat()
+        [
+            self.findings.clone(),
+            self.ranges.clone(),
+            vec![host_check::clock()],
+            host_check::masters(&self.masters).await,
+        ]
+        .concat()
     }
 
     /// Prints warnings and failures, and returns an error if a check failed. An unreachable master is only a warning,

@@ -17,11 +17,11 @@ use xebec_proto::endpoint::Endpoint;
 use xebec_proto::join::{JoinClient, JoinCredentials, JoinError, JoinIdentity};
 use xebec_proto::v1::Role;
 
-use super::networks;
 use super::start_wait::StartWait;
+use super::{networks, saved_settings};
 use crate::pki::directory::MasterNames;
-use crate::pki::{Pki, files};
-use crate::server::config::{Join, ServerConfig};
+use crate::pki::{CaSet, Pki, files};
+use crate::server::config::{Join, ServerConfig, StartOptions};
 use crate::server::error::ServerError;
 use crate::server::master_file::{Ipv6Cidrs, MasterFile, Phase};
 
@@ -41,7 +41,10 @@ pub(in crate::server) struct MasterIdentity {
 }
 
 /// Loads this master's identity, or creates one.
-pub(in crate::server) async fn establish(config: &ServerConfig) -> Result<MasterIdentity, ServerError> {
+pub(in crate::server) async fn establish(
+    config: &ServerConfig,
+    options: &StartOptions,
+) -> Result<MasterIdentity, ServerError> {
     files::create_directory(&config.data_dir)?;
     match (MasterFile::load(&config.data_dir)?, config.cluster_init, &config.join) {
         (Some(file), _, None) if file.phase == Phase::Removed => {
@@ -51,21 +54,23 @@ pub(in crate::server) async fn establish(config: &ServerConfig) -> Result<Master
             rename_to_old(&config.data_dir.join("store"))?;
             join_cluster(config, join).await
         }
-        (Some(file), ..) => resume(config, file),
+        (Some(file), ..) => resume(config, options, file).await,
         (None, true, Some(_)) => Err(ServerError::Ambiguous),
-        (None, true, None) => create_cluster(config),
+        (None, true, None) => create_cluster(config, options),
         (None, false, Some(join)) => join_cluster(config, join).await,
         (None, false, None) => Err(ServerError::NoCluster { path: config.data_dir.clone() }),
     }
 }
 
-fn resume(config: &ServerConfig, mut file: MasterFile) -> Result<MasterIdentity, ServerError> {
-    let default = ServerConfig::default();
-    let choose = |configured: SocketAddr, default, recorded| {
-        if configured == default || configured.port() == 0 { recorded } else { configured }
-    };
-    file.listen = choose(config.listen, default.listen, file.listen);
-    file.peer_listen = choose(config.peer_listen, default.peer_listen, file.peer_listen);
+async fn resume(
+    config: &ServerConfig,
+    options: &StartOptions,
+    saved: MasterFile,
+) -> Result<MasterIdentity, ServerError> {
+    let (mut file, warning) = saved_settings::at_start(&saved, config, options).await;
+    if let Some(warning) = warning {
+        tracing::warn!("{warning}");
+    }
     if let Phase::Rebuilding { masters } = file.phase {
         rename_to_old(&config.data_dir.join("store"))?;
         tracing::warn!("moved the damaged store to store.old; rejoining the cluster");
@@ -77,13 +82,32 @@ fn resume(config: &ServerConfig, mut file: MasterFile) -> Result<MasterIdentity,
         file.save(&config.data_dir)?;
     }
     let listeners = Listeners::open([file.listen, file.peer_listen])?;
-    let pki = Pki::load(&config.data_dir)?;
-    let names = names(config, &file);
+    let mut names = names(config, &file);
+    // The other masters use the old address until the leader has accepted the new one.
+    if saved.advertise_address != file.advertise_address {
+        names.serving.push(saved.advertise_address.clone());
+        names.peer.push(saved.advertise_address);
+    }
+    let pki = Pki::load_or_reissue(&config.data_dir, &names, Timestamp::now())?;
+    let init_ca = options.init_token.as_ref().and_then(|token| token.serving_ca().ok()).map(|ca| ca.hash());
+    if config
+        .join
+        .as_ref()
+        .map(|join| join.token.ca_hash)
+        .or(init_ca)
+        .is_some_and(|hash| hash != pki.cas().serving.hash())
+    {
+        tracing::warn!(
+            "--token is ignored: it is for another CA than that of cluster {}, to which this master belongs; remove the \
+             flag, or empty the data directory to change clusters",
+            file.cluster_id
+        );
+    }
     pki.renew(&names, Timestamp::now())?;
     listeners.identity(file, pki, names)
 }
 
-fn create_cluster(config: &ServerConfig) -> Result<MasterIdentity, ServerError> {
+fn create_cluster(config: &ServerConfig, options: &StartOptions) -> Result<MasterIdentity, ServerError> {
     check(config)?;
     networks::check(&config.cluster_cidr, &config.service_cidr)?;
     let family = config.service_cidr.primary_family();
@@ -101,7 +125,11 @@ fn create_cluster(config: &ServerConfig) -> Result<MasterIdentity, ServerError> 
     };
     let file = listeners.master_file(config, cluster);
     let names = names(config, &file);
-    let pki = Pki::create(&config.data_dir, &file.cluster_id, &names, Timestamp::now())?;
+    let mut cas = CaSet::create(&file.cluster_id, Timestamp::now())?;
+    if let Some(token) = &options.init_token {
+        cas.serving = token.serving_ca()?;
+    }
+    let pki = Pki::create_with(&config.data_dir, cas, &names, Timestamp::now())?;
     file.save(&config.data_dir)?;
     listeners.identity(file, pki, names)
 }

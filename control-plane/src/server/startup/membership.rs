@@ -1,25 +1,30 @@
 //! Makes a master a Raft member: the first master initializes the cluster, and a joining one requests to be added.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 use xebec_apiserver::encryption::{EncryptionPolicy, KeyId};
 use xebec_kv::{Txn, TxnOutcome};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::v1::AddMemberRequest;
-use xebec_store::{Store, StoreError};
+use xebec_store::{Member, Store, StoreError};
 
 use super::identity::save_phase;
 use super::start_wait::StartWait;
 use crate::cluster::deadlines::MEMBERSHIP_CALL_TIMEOUT;
 use crate::cluster::peers::MasterClient;
+use crate::cluster::store_status;
 use crate::server::error::ServerError;
 use crate::server::master_file::{MasterFile, Phase};
+use crate::server::view;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for one write attempt.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+const MOVE_RETRY_DELAY: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Initializes a new cluster, whose first entry records that Secrets are encrypted with `key`. Nothing else may write
@@ -98,6 +103,58 @@ async fn wait_until_added(
             Err(status) => return Err(ServerError::AddMember { status: Box::new(status) }),
         }
     }
+}
+
+/// Makes the cluster adopt this member's addresses if they have changed, and only then saves them.
+pub(in crate::server) async fn publish_addresses(
+    file: MasterFile,
+    masters: MasterClient,
+    data_dir: PathBuf,
+    store: Store,
+) {
+    let mut failures = FailureStreak::default();
+    let wanted = file.member();
+    loop {
+        let known = store.status().members.into_iter().map(|entry| entry.member).find(|member| member.id == wanted.id);
+        if known.as_ref() == Some(&wanted) {
+            break;
+        }
+        if let Some(Member { peer_address: old, .. }) = known
+            && let Err(status) = request_move(&file, &masters, &store).await
+        {
+            log_retry!(
+                failures,
+                old,
+                new = wanted.peer_address,
+                cause = status.message(),
+                "the cluster still has this master's old address"
+            );
+        }
+        sleep(MOVE_RETRY_DELAY).await;
+    }
+    let has_moved = MasterFile::load(&data_dir).ok().flatten().is_some_and(|saved| saved.member() != wanted);
+    if has_moved && let Err(error) = file.save(&data_dir) {
+        tracing::warn!(%error, "cannot save this master's new address; keep it in the flags");
+    }
+}
+
+async fn request_move(file: &MasterFile, masters: &MasterClient, store: &Store) -> Result<(), Status> {
+    let status = store.status();
+    if status.leadership.is_leader {
+        return store.move_member(file.member(), Instant::now() + WRITE_TIMEOUT).await.map_err(store_status);
+    }
+    for response in masters.query_statuses(&view::other_masters(&status)).await {
+        let find =
+            |id: u64| response.members.iter().filter_map(|entry| entry.member.as_ref()).find(|member| member.id == id);
+        // The request would add a member that has been removed in the meantime.
+        if let Some(leader) = find(file.node_id).and(find(response.leader_id)) {
+            return request_add_member(file, &leader.api_address, masters).await;
+        }
+    }
+    Err(Status::unavailable(
+        "no leader responds at the saved addresses; if most masters have new ones, run `xebec cluster recover` on one, \
+         and start the others with its URL as --server",
+    ))
 }
 
 async fn request_add_member(file: &MasterFile, address: &str, masters: &MasterClient) -> Result<(), Status> {

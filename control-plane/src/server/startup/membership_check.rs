@@ -47,6 +47,8 @@ pub(in crate::server) struct MembershipCheck {
     pub(in crate::server) masters: MasterClient,
     /// `host:port` of this master's API.
     pub(in crate::server) own_address: String,
+    /// A master outside the membership, which the operator has named.
+    pub(in crate::server) contact: Option<String>,
     pub(in crate::server) data_dir: PathBuf,
     /// Notified when an operator requests a recovery.
     pub(in crate::server) recovery: Arc<Notify>,
@@ -90,7 +92,13 @@ impl MembershipCheck {
             .filter(is_unreachable)
             .map(|member_status| member_status.member.api_address.clone())
             .collect();
-        let responses = self.masters.query_statuses(&others(&unreachable, &self.own_address)).await;
+        let mut responses = self.masters.query_statuses(&others(&unreachable, &self.own_address)).await;
+        // The contact may be a copy that was restored beside a living cluster.
+        let has_leader =
+            |response: &ClusterStatusResponse| response.cluster_id == own_status.cluster_id && response.leader_id != 0;
+        if !own_status.has_live_leader() && !responses.iter().any(has_leader) {
+            responses.extend(self.masters.query_statuses(self.contact.as_slice()).await);
+        }
         responses.iter().find_map(|response| successor(response, &own_status.cluster_id))
     }
 
@@ -114,9 +122,11 @@ pub(in crate::server) async fn left_behind(
     cluster_id: &str,
     own_address: &str,
     masters: &MasterClient,
-) -> Result<Option<MembershipLoss>, ServerError> {
-    let responses = masters.query_statuses(&known_others(data_dir, own_address)?).await;
-    Ok(responses.iter().find_map(|response| successor(response, cluster_id)))
+) -> Option<MembershipLoss> {
+    let known = known_others(data_dir, own_address)
+        .inspect_err(|error| tracing::warn!(%error, "rebuilding the list of masters"));
+    let responses = masters.query_statuses(&known.unwrap_or_default()).await;
+    responses.iter().find_map(|response| successor(response, cluster_id))
 }
 
 /// Returns the other masters known from an earlier run.

@@ -7,5 +7,7 @@ pub(super) mod membership;
 pub(super) mod membership_check;
 pub(super) mod network_settings;
 pub(super) mod networks;
+pub(super) mod preflight;
 pub(super) mod rebuild;
+pub(super) mod saved_settings;
 pub(super) mod start_wait;

@@ -120,19 +120,23 @@ async fn remove(netlink: &Netlink, entry: &AnnouncedAddress) -> Result<(), Netwo
 
 /// Sends a few gratuitous ARP or neighbor advertisements in the background.
 fn announce(device: Device, address: IpAddr) {
-    let Some(mac) = device.mac().and_then(|mac| <[u8; 6]>::try_from(mac).ok()) else { return };
     tokio::spawn(async move {
         for _ in 0..ANNOUNCEMENT_COUNT {
-            let sent = match address {
-                IpAddr::V4(address) => send(&device.name, &gratuitous_arp(mac, address)),
-                IpAddr::V6(address) => advertise(device.index, &neighbour_advertisement(mac, address)),
-            };
-            if let Err(error) = sent {
+            if let Err(error) = announce_once(&device, address) {
                 tracing::warn!(%address, device = device.name, %error, "failed to announce load balancer address");
             }
             tokio::time::sleep(ANNOUNCEMENT_INTERVAL).await;
         }
     });
+}
+
+/// Announces that the address is now on this device, unless the device has no hardware address.
+pub(crate) fn announce_once(device: &Device, address: IpAddr) -> io::Result<()> {
+    let Some(mac) = device.mac().and_then(|mac| <[u8; 6]>::try_from(mac).ok()) else { return Ok(()) };
+    match address {
+        IpAddr::V4(address) => send(&device.name, &gratuitous_arp(mac, address)),
+        IpAddr::V6(address) => advertise(device.index, &neighbour_advertisement(mac, address)),
+    }
 }
 
 fn send(device: &str, frames: &[Vec<u8>]) -> io::Result<()> {

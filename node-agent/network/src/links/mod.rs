@@ -257,7 +257,7 @@ impl Links {
     }
 }
 
-fn is_tunnel(device: &str) -> bool {
+pub(crate) fn is_tunnel(device: &str) -> bool {
     device == OVERLAY_DEVICE || DEVICES.contains(&device)
 }
 
@@ -266,6 +266,7 @@ fn is_tunnel(device: &str) -> bool {
 fn is_relevant(kind: u16, body: &[u8], is_managed: &dyn Fn(u32) -> bool) -> bool {
     // Offsets in the message headers, and header lengths; see `linux/rtnetlink.h`.
     const DEVICE: usize = 4;
+    const ADDRESS_FLAGS: usize = 2;
     const ADDRESS_SCOPE: usize = 3;
     const ROUTE_TYPE: usize = 7;
     const ROUTE_HEADER: usize = 12;
@@ -279,6 +280,12 @@ fn is_relevant(kind: u16, body: &[u8], is_managed: &dyn Fn(u32) -> bool) -> bool
     match kind {
         libc::RTM_NEWLINK | libc::RTM_DELLINK => {
             is_about_managed_device() || after(LINK_HEADER, libc::IFLA_IFNAME).is_some_and(|name| is_tunnel(text(name)))
+        }
+        // A master renews its virtual address twice a second.
+        libc::RTM_NEWADDR
+            if body.get(ADDRESS_FLAGS).is_some_and(|flags| u32::from(*flags) & libc::IFA_F_DEPRECATED != 0) =>
+        {
+            false
         }
         libc::RTM_NEWADDR | libc::RTM_DELADDR => body.get(ADDRESS_SCOPE) != Some(&libc::RT_SCOPE_LINK),
         libc::RTM_NEWNEIGH | libc::RTM_DELNEIGH => is_about_managed_device(),

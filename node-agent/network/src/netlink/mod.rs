@@ -145,7 +145,7 @@ impl Netlink {
         Ok(self.addresses().await?.iter().filter_map(network).collect())
     }
 
-    async fn addresses(&self) -> Result<Vec<AddressMessage>, NetworkError> {
+    pub(crate) async fn addresses(&self) -> Result<Vec<AddressMessage>, NetworkError> {
         let _listing = self.listing.lock().await;
         self.handle.address().get().execute().try_collect().await.map_err(failed("list addresses"))
     }
@@ -291,7 +291,7 @@ pub(crate) fn host_prefix_len(address: IpAddr) -> u8 {
 }
 
 /// Returns the address in an address message. The kernel uses different attributes for IPv4 and IPv6.
-fn local_address(message: &AddressMessage) -> Option<IpAddr> {
+pub(crate) fn local_address(message: &AddressMessage) -> Option<IpAddr> {
     let local = message.attributes.iter().find_map(|attribute| match attribute {
         AddressAttribute::Local(address) => Some(*address),
         _ => None,

@@ -12,6 +12,7 @@ mod masters;
 mod monitor;
 mod overlay;
 mod ports;
+mod ranges;
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ pub(crate) use monitor::HostMonitor;
 use nix::errno::Errno;
 use nix::sched::{CloneFlags, unshare};
 pub use ports::{node_ports, tcp_port};
+pub use ranges::{has_joined, joined_ranges, ranges};
 use serde::Serialize;
 use xebec_node_host::layout::Layout;
 use xebec_node_network::NetworkScope;

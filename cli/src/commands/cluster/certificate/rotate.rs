@@ -271,6 +271,7 @@ mod tests {
         let check = |ca: &str, chain: Option<&str>, expected: bool| {
             let certificate = chain.map(|chain| (chain.as_bytes().to_vec(), Vec::new()));
             let credentials = Credentials {
+                own_master: None,
                 endpoint: "m1:6443".parse().unwrap(),
                 route: xebec_proto::dial::Route::default(),
                 trust: ServerTrust::CaBundle(ca.as_bytes().to_vec()),

@@ -14,7 +14,7 @@ use xebec_proto::v1::{
 };
 
 use super::certificate::{date, rotation_notice, stage_name};
-use crate::args::{ClusterCommand, Connection, StatusArguments};
+use crate::args::{ClusterCommand, Connection, ServerArguments, StatusArguments};
 use crate::client::Session;
 use crate::commands::wants_document;
 use crate::print::{self, Table};
@@ -28,7 +28,9 @@ pub(crate) async fn run(connection: &Connection, command: ClusterCommand) -> Res
         ClusterCommand::HashCheck(arguments) => hash_check::run(connection, &arguments).await,
         ClusterCommand::TransferLeader { to } => transfer_leader(connection, to).await,
         ClusterCommand::RemoveMember { member } => remove_member(connection, member).await,
-        ClusterCommand::Recover { data_dir } => recover::run(&data_dir).await,
+        ClusterCommand::Recover { data_dir, config, advertise_address } => {
+            recover::run(&ServerArguments { data_dir, config, advertise_address, ..ServerArguments::default() }).await
+        }
     }
 }
 
@@ -140,7 +142,7 @@ fn leader_alarm(status: &ClusterStatusResponse) -> Option<String> {
              Start or reconnect those masters. If they are lost for good, run `xebec cluster recover` on {own}.",
             missing.join(" and ")
         )),
-        None => (status.leader_id == 0).then(|| {
+        None => (status.leader_id == 0 && !status.members.is_empty()).then(|| {
             format!(
                 "WARNING:   {own} has no leader; if this lasts, check the PEER addresses in `xebec cluster members`"
             )

@@ -7,10 +7,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::time::{Instant, sleep, timeout};
 use xebec_control_plane::server::disaster;
+use xebec_proto::endpoint::Endpoint;
 use xebec_proto::v1::{ClusterStatusRequest, ClusterStatusResponse, RecoverRequest};
 
-use crate::args::{Connection, Span};
+use crate::args::{Connection, ServerArguments, Span};
 use crate::client::Session;
+use crate::commands::cluster::master_settings;
 use crate::commands::cluster::membership::{leader, next_steps_text};
 use crate::print;
 
@@ -21,13 +23,19 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running master performs the recovery itself, and this waits until it accepts writes.
-pub(super) async fn run(data_dir: &Path) -> Result<()> {
-    let local = admin_connection(data_dir);
+pub(super) async fn run(flags: &ServerArguments) -> Result<()> {
+    let (config, options) = master_settings::identity(flags)?;
+    let local = admin_connection(&config.data_dir);
     // If a master is running but unresponsive, its data directory is locked and this fails.
     let Ok(session) = Session::open(&local).await else {
-        let recovered = disaster::recover(data_dir).await?;
+        let recovered = disaster::recover_with(&config, &options).await?;
+        master_settings::print_warnings(&config, &options).await;
         return print::out(&print::escape(&next_steps_text(&recovered)));
     };
+    let running_at: Endpoint = session.server().parse()?;
+    if let Some(new) = flags.advertise_address.as_ref().filter(|new| *new != running_at.host()) {
+        bail!("--advertise-address {new}: the master is running at {running_at}; stop it first");
+    }
     let old_cluster_id = session.cluster().recover(session.request(RecoverRequest {})).await?.into_inner().cluster_id;
     drop(session);
     let status = wait_for_successor(&local, &old_cluster_id).await?;

@@ -11,26 +11,24 @@ mod stored;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tonic::Streaming;
+use xebec_control_plane::server::RestoreOptions;
 use xebec_control_plane::server::disaster::{self, SnapshotContents};
-use xebec_control_plane::server::{RestoreOptions, ServerConfig};
 use xebec_proto::token::hex;
 use xebec_proto::v1::{SnapshotEnd, SnapshotPart, SnapshotRequest};
 
+use super::master_settings;
 use super::membership::next_steps_text;
-use crate::args::{Connection, Output, RestoreArguments, SnapshotCommand};
+use crate::args::{Connection, Output, RestoreArguments, ServerArguments, SnapshotCommand};
 use crate::client::Session;
 use crate::commands::wants_document;
-use crate::daemon::server::advertise;
 use crate::print::{self, Table};
-use crate::settings;
-use crate::settings::host;
 
 pub(crate) async fn run(connection: &Connection, command: SnapshotCommand) -> Result<()> {
     match command {
@@ -185,7 +183,20 @@ pub(in crate::commands) fn size(bytes: u64) -> String {
 
 async fn restore(arguments: RestoreArguments) -> Result<()> {
     let source = source::open(&arguments.source).await?;
-    let (recovered, running) = disaster::restore_and_report(&source.path, &options(arguments)?).await?;
+    let (config, flags) = master_settings::identity(&ServerArguments {
+        config: arguments.source.config,
+        data_dir: arguments.source.data_dir,
+        name: arguments.name,
+        advertise_address: arguments.advertise_address,
+        listen: arguments.listen,
+        peer_listen: arguments.peer_listen,
+        cluster_cidr: arguments.cluster_cidr,
+        service_cidr: arguments.service_cidr,
+        ..ServerArguments::default()
+    })?;
+    let options = RestoreOptions { data_dir: config.data_dir.clone(), pki: arguments.pki, config };
+    let (recovered, running) = disaster::restore_with(&source.path, &options, &flags).await?;
+    master_settings::print_warnings(&options.config, &flags).await;
     if !running.is_empty() {
         print::note(&print::escape(&format!(
             "Warning: the old cluster still runs on {}. This is an independent copy: neither sees the other's writes, and \
@@ -194,31 +205,6 @@ async fn restore(arguments: RestoreArguments) -> Result<()> {
         )));
     }
     print::out(&print::escape(&next_steps_text(&recovered)))
-}
-
-fn options(arguments: RestoreArguments) -> Result<RestoreOptions> {
-    let data_dir = arguments.source.data_dir;
-    let is_new = !master_file(&data_dir).exists();
-    let defaults = ServerConfig::default();
-    let listen = |flag, value: Option<&str>, default| {
-        value.map_or(Ok(default), |text| settings::parse(flag, text, "ADDRESS:PORT, for example 0.0.0.0:6443"))
-    };
-    let cluster_cidr = settings::cidrs("cluster-cidr", arguments.cluster_cidr.as_deref(), defaults.cluster_cidr)?;
-    let config = ServerConfig {
-        name: if is_new { arguments.name.map_or_else(host::name, Ok)? } else { defaults.name.clone() },
-        advertise_address: if is_new { advertise(arguments.advertise_address, &cluster_cidr)? } else { String::new() },
-        listen: listen("listen", arguments.listen.as_deref(), defaults.listen)?,
-        peer_listen: listen("peer-listen", arguments.peer_listen.as_deref(), defaults.peer_listen)?,
-        cluster_cidr,
-        service_cidr: settings::cidrs("service-cidr", arguments.service_cidr.as_deref(), defaults.service_cidr)?,
-        data_dir: data_dir.clone(),
-        ..defaults
-    };
-    Ok(RestoreOptions { data_dir, pki: arguments.pki, config })
-}
-
-fn master_file(data_dir: &Path) -> PathBuf {
-    data_dir.join("master.json")
 }
 
 #[cfg(test)]

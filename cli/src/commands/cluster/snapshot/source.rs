@@ -5,17 +5,17 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use serde_json::Value;
 use xebec_control_plane::cluster::snapshots::{Address, Bucket, BucketConfig, SnapshotName};
 
 use crate::args::{ServerArguments, SourceArguments};
+use crate::commands::cluster::master_settings;
 use crate::daemon::snapshots;
-use crate::install::{self, InstallRoot, Role, Settings};
 use crate::print;
-use crate::settings::{self, SettingsError};
+use crate::settings::SettingsError;
 
 /// The settings that locate snapshots.
-const LOCATION_SETTINGS: [&str; 7] = [
+const LOCATION_SETTINGS: [&str; 8] = [
+    "data-dir",
     "s3-bucket-lookup",
     "s3-ca-file",
     "s3-credentials-file",
@@ -53,7 +53,7 @@ pub(super) async fn open(arguments: &SourceArguments) -> Result<SnapshotFile> {
 
 async fn by_name(arguments: &SourceArguments, name: &str) -> Result<SnapshotFile> {
     let settings = settings(arguments)?;
-    let dir = snapshots::dir(&settings, &arguments.data_dir);
+    let dir = snapshots::dir(&settings, &master_settings::data_dir(&settings));
     if let Some(path) = find_local(&dir, name) {
         return Ok(SnapshotFile::at(path));
     }
@@ -63,7 +63,7 @@ async fn by_name(arguments: &SourceArguments, name: &str) -> Result<SnapshotFile
     let bucket = Bucket::open(&config)?;
     let snapshots = bucket.list_all().await?;
     match snapshots.iter().find(|address| address.name() == Some(name)) {
-        Some(address) => fetch(arguments, &bucket, address).await,
+        Some(address) => fetch(&settings, &bucket, address).await,
         None => {
             bail!(
                 "there is no snapshot {name} in {}, and none in the store. {}",
@@ -79,7 +79,7 @@ async fn by_address(arguments: &SourceArguments, text: &str) -> Result<SnapshotF
     let config = snapshots::bucket(&settings)?.context("--snapshot-store is needed")?;
     let bucket = Bucket::open(&config)?;
     if config.address.name().is_some_and(|name| name.ends_with(".snap")) {
-        return fetch(arguments, &bucket, &config.address).await;
+        return fetch(&settings, &bucket, &config.address).await;
     }
     bail!("{text} is a prefix, not a snapshot. {}", suggestions(&config, &bucket.list_all().await?))
 }
@@ -98,9 +98,9 @@ fn suggestions(config: &BucketConfig, snapshots: &[Address]) -> String {
     format!("The newest snapshots are:{}", newest.collect::<String>())
 }
 
-async fn fetch(arguments: &SourceArguments, bucket: &Bucket, address: &Address) -> Result<SnapshotFile> {
+async fn fetch(settings: &ServerArguments, bucket: &Bucket, address: &Address) -> Result<SnapshotFile> {
     // The file system that holds the state most likely has space for a copy of it.
-    let dir = if arguments.data_dir.is_dir() { arguments.data_dir.clone() } else { std::env::temp_dir() };
+    let dir = Some(master_settings::data_dir(settings)).filter(|dir| dir.is_dir()).unwrap_or_else(std::env::temp_dir);
     let mut file = tempfile::tempfile_in(&dir).with_context(|| format!("create a file in {}", dir.display()))?;
     print::note(&print::escape(&format!("fetching {address}")));
     bucket.fetch(address, &mut file).await?;
@@ -110,6 +110,8 @@ async fn fetch(arguments: &SourceArguments, bucket: &Bucket, address: &Address) 
 /// Merges the flags over the settings of the installed master, even if it is no longer a member.
 fn settings(arguments: &SourceArguments) -> Result<ServerArguments, SettingsError> {
     let flags = ServerArguments {
+        config: arguments.config.clone(),
+        data_dir: arguments.data_dir.clone(),
         snapshot_dir: arguments.snapshot_dir.clone(),
         snapshot_store: arguments.snapshot_store.clone(),
         s3_endpoint: arguments.s3_endpoint.clone(),
@@ -119,14 +121,7 @@ fn settings(arguments: &SourceArguments) -> Result<ServerArguments, SettingsErro
         s3_ca_file: arguments.s3_ca_file.clone(),
         ..ServerArguments::default()
     };
-    // Only its owner can read the installed config; other users must pass everything as flags.
-    let root = InstallRoot::new(None);
-    let installed = Some(root.at(install::settings_file(&root, Role::Server))).filter(|path| File::open(path).is_ok());
-    let file = arguments.config.as_deref().or(installed.as_deref());
-    let mut merged = file.map_or(Ok(Settings::new()), settings::read)?;
-    merged.retain(|key, _| LOCATION_SETTINGS.contains(&key.as_str()));
-    merged.extend(settings::explicit_values(&flags)?);
-    serde_json::from_value(Value::Object(merged)).map_err(SettingsError::Combine)
+    master_settings::merged(&flags, &LOCATION_SETTINGS)
 }
 
 #[cfg(test)]

@@ -15,7 +15,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use xebec_control_plane::cluster::snapshots::SnapshotConfig;
-use xebec_control_plane::server::{Master, ServerConfig};
+use xebec_control_plane::server::master_file::MasterFile;
+use xebec_control_plane::server::{Master, ServerConfig, StartOptions};
 use xebec_controllers::network::ingress::{NODE_LABEL, PENDING};
 use xebec_model::networking::family::{Cidrs, Family};
 use xebec_node_agent::containerd::uninstall::remove_profile;
@@ -70,13 +71,18 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
     let listen: SocketAddr = settings::parse("listen", &arguments.listen, "ADDRESS:PORT, for example 127.0.0.1:6443")?;
     let node = node(&arguments, &data_dir, listen, address)?;
     exclusive::check(&node)?;
-    let server = server(&data_dir, listen, address);
+    let mut server = server(&data_dir, listen, address);
+    let options = apply_flags(&arguments, &mut server)?;
+    let saved = MasterFile::load(&server.data_dir)?;
     let mut checks = Checks::default();
+    if saved.is_none() {
+        checks.ranges = host_check::ranges(server.cluster_cidr, server.service_cidr).await;
+    }
     checks.listeners(&server, "dev");
     checks.node(&node, &host_check::search_path(), "dev").await;
     checks.require().await?;
-    let pods = server.cluster_cidr;
-    let master = Master::start(server).await.context("start the master")?;
+    let pods = saved.map_or(server.cluster_cidr, |file| file.pod_cidrs());
+    let master = Master::start_with(server, options).await.context("start the master")?;
     let kubeconfig = master.admin_kubeconfig();
     let connection = Connection {
         kubeconfig: Some(kubeconfig.clone()),
@@ -232,6 +238,21 @@ fn server(data_dir: &Path, listen: SocketAddr, address: IpAddr) -> ServerConfig 
         snapshots: SnapshotConfig { schedule: None, ..defaults.snapshots },
         ..defaults
     }
+}
+
+fn apply_flags(arguments: &DevArguments, server: &mut ServerConfig) -> Result<StartOptions> {
+    let mut options = StartOptions::default();
+    // The address follows --listen and the machine's current address.
+    options.explicit_flags.extend(["listen", "peer-listen", "advertise-address"].map(str::to_owned));
+    let ranges = [
+        ("cluster-cidr", &arguments.cluster_cidr, &mut server.cluster_cidr),
+        ("service-cidr", &arguments.service_cidr, &mut server.service_cidr),
+    ];
+    for (flag, text, range) in ranges {
+        *range = settings::cidrs(flag, text.as_deref(), *range)?;
+        options.explicit_flags.extend(text.as_ref().map(|_| flag.to_owned()));
+    }
+    Ok(options)
 }
 
 /// Builds the agent's configuration except for the join token, which needs a running master.

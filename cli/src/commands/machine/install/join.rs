@@ -39,7 +39,7 @@ pub(super) async fn local_worker_join(master: &Settings) -> Result<(String, Stri
     let created = async {
         let session = local_master::open(&connection).await?;
         let token = create_join_token(&session, Role::Agent, Span(TOKEN_TTL), TOKEN_DESCRIPTION.to_owned()).await?;
-        anyhow::Ok((kubeconfig::load(&connection)?.endpoint.url(), token))
+        anyhow::Ok((session.server().to_owned(), token))
     };
     created.await.context(match has_started(&InstallRoot::new(None), master) {
         true => {

@@ -41,7 +41,9 @@ pub(crate) async fn run(command: InstallCommand) -> Result<()> {
         InstallCommand::Server { settings, options } => {
             let installation = Installation::find(Role::Server, &options)?;
             let wanted = installation.wanted(&*settings, settings.config.as_deref(), daemon::server::check)?;
-            installation.install(wanted, settings.cluster_init == Some(true)).await
+            // With an init token the join tokens are known, and the output may go to a provisioning log.
+            let has_token = ["token", "token-file"].iter().any(|key| wanted.settings.contains_key(*key));
+            installation.install(wanted, settings.cluster_init == Some(true) && !has_token).await
         }
         InstallCommand::Agent { settings, options } => {
             let installation = Installation::find(Role::Agent, &options)?;
@@ -163,7 +165,7 @@ impl Installation {
         }
         let (mut checks, settings) = (Checks::default(), Value::Object(settings.clone()));
         match self.role {
-            Role::Server => checks.server(serde_json::from_value(settings)?)?,
+            Role::Server => checks.server(serde_json::from_value(settings)?).await?,
             Role::Agent => checks.agent(serde_json::from_value(settings)?, &service_path()).await?,
         }
         let required = checks.require().await;

@@ -20,8 +20,9 @@ const LEGACY_NOTIFY_SOCKET: &str = "/run/xebec.notify";
 pub(super) const KUBECONFIG_SETTING: &str = "write-kubeconfig";
 /// The entries that a master creates in its data directory. A custom directory may hold other files too, including ones
 /// with names that agents use.
-const MASTER_ENTRIES: [&str; 9] = [
+const MASTER_ENTRIES: [&str; 10] = [
     "admin.kubeconfig",
+    "api.json",
     "audit",
     LAST_COPIED_KUBECONFIG,
     "manifests",
@@ -34,7 +35,8 @@ const MASTER_ENTRIES: [&str; 9] = [
 /// Marks a master's data directory.
 const MASTER_MARKERS: [&str; 1] = ["master.json"];
 /// The entries that an agent creates, in addition to its saved state files.
-const AGENT_ENTRIES: &[&str] = &["exec", "images", "kubelet", "logs", "pods", "runtime", "seccomp", "storage"];
+const AGENT_ENTRIES: &[&str] =
+    &["copied", "exec", "images", "kubelet", "logs", "pods", "runtime", "seccomp", "storage"];
 /// Marks an agent's data directory: it has joined, or its containerd has run.
 const AGENT_MARKERS: [&str; 2] = ["containerd", "pki"];
 
