@@ -22,8 +22,10 @@ use xebec_node_client::Uplink;
 use xebec_node_host::clock::now;
 use xebec_node_plan::plugins::{PluginInfo, PluginType, check};
 use xebec_node_plan::pod_spec::restart::retry_delay;
+use xebec_proto::log_retry;
 use xebec_proto::plugin_registration::registration_client::RegistrationClient;
 use xebec_proto::plugin_registration::{InfoRequest, RegistrationStatus};
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::ticks::every;
 
 use crate::plugins::{PluginError, REGISTRATION_TIMEOUT, RegisteredPlugins, SocketIdentity, Sockets, call};
@@ -121,12 +123,13 @@ fn sockets(directory: &Path) -> Sockets {
 /// Retries until the plugin is registered, since it may still be starting, or turns out to be unsupported.
 async fn register_with_retries(handlers: PluginHandlers, socket: PathBuf) {
     let mut failures = 0;
+    let mut streak = FailureStreak::default();
     while let Err(error) = register(&handlers, &socket).await {
         failures += 1;
-        tracing::info!(socket = %socket.display(), failures, %error, "failed to register plugin");
         if matches!(error, PluginError::Unsupported(_)) {
-            return;
+            return tracing::warn!(socket = %socket.display(), %error, "failed to register plugin");
         }
+        log_retry!(streak, socket = %socket.display(), failures, %error, "failed to register plugin; check its log");
         tokio::time::sleep(retry_delay(failures)).await;
     }
 }

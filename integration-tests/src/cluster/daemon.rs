@@ -58,6 +58,19 @@ impl Daemon {
         Ok(())
     }
 
+    /// Sets an environment variable for the following starts.
+    pub fn set_variable(&mut self, name: &'static str, value: &str) {
+        self.environment.push((name, value.to_owned()));
+    }
+
+    /// Sets or removes a flag with a value for the following restarts.
+    pub fn set_flag(&mut self, flag: &str, value: Option<&str>) {
+        while let Some(at) = self.arguments.iter().position(|argument| argument == flag) {
+            self.arguments.drain(at..at + 2);
+        }
+        self.arguments.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value.to_owned()]));
+    }
+
     pub fn process(&self) -> Result<&Process> {
         self.process.as_ref().with_context(|| format!("{} is not running", self.host.name))
     }

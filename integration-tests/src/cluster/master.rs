@@ -9,7 +9,7 @@ use anyhow::Result;
 use super::Daemon;
 use crate::hosts::ClusterPlan;
 
-const API_PORT: u16 = 6443;
+pub(super) const API_PORT: u16 = 6443;
 
 /// A master and its host.
 pub struct Master(Daemon);

@@ -7,6 +7,7 @@ mod faults;
 mod master;
 mod worker;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -46,6 +47,7 @@ pub struct Cluster {
     images: Vec<Image>,
     /// The kubelet directory path, if workers are isolated. Each worker mounts its own directory at this path.
     kubelet: Option<PathBuf>,
+    has_api_address: bool,
 }
 
 impl Cluster {
@@ -62,7 +64,15 @@ impl Cluster {
         let own_pid = i32::try_from(std::process::id()).context("convert the ID of this process")?;
         RunRecord { owner: ProcessIdentity::of(own_pid), processes: Vec::new() }.save(&directory)?;
         hosts::build(&plan).context("create the hosts")?;
-        Ok(Cluster { plan, masters: Vec::new(), workers: Vec::new(), artifacts, images: Vec::new(), kubelet: None })
+        Ok(Cluster {
+            plan,
+            masters: Vec::new(),
+            workers: Vec::new(),
+            artifacts,
+            images: Vec::new(),
+            kubelet: None,
+            has_api_address: false,
+        })
     }
 
     /// Prepares a second cluster that uses the same binaries.
@@ -86,11 +96,19 @@ impl Cluster {
         self.kubelet.as_deref()
     }
 
+    /// Gives the cluster a virtual address, through which all machines join. All kubeconfigs then lead to the leader.
+    pub fn use_api_address(&mut self) {
+        self.has_api_address = true;
+    }
+
     /// Adds a master. The first one initializes the cluster; the others join it.
     pub fn add_master(&mut self) -> Result<()> {
         let index = u8::try_from(self.masters.len() + 1).context("too many masters")?;
         let token = if index == 1 { None } else { Some(self.token("server")?) };
         let mut master = Master::new(&self.plan, index);
+        if self.has_api_address && index == 1 {
+            master.set_variable("XEBEC_API_ADDRESS", &self.plan.api_address().to_string());
+        }
         master.start(&self.artifacts.xebec, self.first_api(), token.as_deref())?;
         self.record(master.process()?)?;
         self.masters.push(master);
@@ -240,10 +258,13 @@ impl Cluster {
     }
 
     fn first_api(&self) -> Option<String> {
-        self.masters.first().map(Master::api)
+        self.apis().into_iter().next()
     }
 
     fn apis(&self) -> Vec<String> {
+        if self.has_api_address {
+            return vec![format!("https://{}", SocketAddr::new(self.plan.api_address(), master::API_PORT))];
+        }
         self.masters.iter().map(Master::api).collect()
     }
 

@@ -3,8 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
-/// The last address byte of the machine, the first master and the first worker.
+/// The last address byte of the machine, the API, the first master and the first worker.
 const MACHINE: u8 = 1;
+const API_ADDRESS: u8 = 10;
 const FIRST_MASTER: u8 = 11;
 const FIRST_WORKER: u8 = 101;
 
@@ -75,6 +76,11 @@ impl ClusterPlan {
     /// Returns the machine's addresses, which are the default gateways of all hosts.
     pub fn machine_addresses(&self) -> impl Iterator<Item = IpAddr> {
         std::iter::once(self.address(MACHINE)).chain(self.address_v6(MACHINE).map(IpAddr::V6))
+    }
+
+    /// Returns a free address for `--api-address`.
+    pub fn api_address(&self) -> IpAddr {
+        self.address(API_ADDRESS)
     }
 
     /// Returns the `index`-th master, counting from 1.

@@ -61,6 +61,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cli::dev_cluster", run: cli::dev_cluster::run },
     Scenario { name: "cli::getting_started", run: cli::getting_started::run },
     Scenario { name: "operations::install", run: operations::install::run },
+    Scenario { name: "operations::real_networks", run: operations::real_networks::run },
     Scenario { name: "network::ip_families::dual_stack", run: network::ip_families::dual_stack },
     Scenario { name: "network::ip_families::ipv6_only", run: network::ip_families::ipv6_only },
     Scenario { name: "network::external_cni", run: network::external_cni::run },

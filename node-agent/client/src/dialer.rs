@@ -18,6 +18,8 @@ use xebec_proto::endpoint::Endpoint;
 use xebec_proto::v1::nodes_client::NodesClient;
 use xebec_proto::v1::{OpenStream, StreamFrame};
 
+use super::balancer::{STREAM_ATTEMPTS, dial_through};
+
 /// Frames buffered in each direction; a full queue blocks the sender.
 const QUEUE_SIZE: usize = 32;
 /// How long to wait for the master to receive the last frames of a stream.
@@ -41,6 +43,8 @@ pub enum StreamDialError {
 #[derive(Debug)]
 pub(crate) struct Master {
     pub(crate) endpoint: Endpoint,
+    /// The load balancer through which the master is reached, if any.
+    balancer: Option<Endpoint>,
     /// The session's connection.
     pub(crate) channel: Channel,
     /// The TLS configuration for new connections, with the latest certificate.
@@ -54,7 +58,11 @@ type SharedConnection = OnceCell<Channel>;
 
 impl Master {
     pub(crate) fn new(endpoint: Endpoint, channel: Channel, tls: watch::Receiver<Arc<ClientConfig>>) -> Master {
-        Master { endpoint, channel, tls, streams: Mutex::default() }
+        Master { endpoint, balancer: None, channel, tls, streams: Mutex::default() }
+    }
+
+    pub(crate) fn through(self, balancer: Option<Endpoint>) -> Master {
+        Master { balancer, ..self }
     }
 
     fn connection_of(&self, namespace: &str) -> Arc<SharedConnection> {
@@ -69,7 +77,10 @@ impl Master {
     /// master rejects new calls on that connection (`Unauthenticated`).
     pub(crate) async fn dial(&self) -> Result<Channel, DialError> {
         let tls = self.tls.borrow().clone();
-        dial_session(&self.endpoint, tls, DIAL_TIMEOUT).await
+        match &self.balancer {
+            Some(balancer) => dial_through(balancer, &self.endpoint, &tls, STREAM_ATTEMPTS).await,
+            None => dial_session(&self.endpoint, tls, DIAL_TIMEOUT).await,
+        }
     }
 }
 
@@ -90,6 +101,22 @@ impl ConnectedMasters {
         let mut masters = masters.clone();
         let connected = masters.wait_for(|masters| masters.all().next().is_some()).await;
         connected.map(|masters| masters.all().collect()).unwrap_or_default()
+    }
+
+    /// Whether the node reaches a master at its own address, which is one of `masters`.
+    pub(crate) fn has_direct(&self, masters: &[String]) -> bool {
+        self.all().any(|master| master.balancer.is_none() && masters.contains(&master.endpoint.to_string()))
+    }
+
+    /// Returns the addresses for a request to any master: a load balancer that a session uses, and then `masters`. Other
+    /// `--server` addresses may lead to another cluster by now.
+    pub(crate) fn with_balancer(&self, masters: &[String]) -> Vec<String> {
+        let balancer = self.all().find_map(|master| master.balancer.as_ref().map(ToString::to_string));
+        balancer.into_iter().chain(masters.iter().cloned()).collect()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all().next().is_none()
     }
 
     fn all(&self) -> impl Iterator<Item = Arc<Master>> {

@@ -17,6 +17,8 @@
 
 // Modules in layers, lowest first: each uses only earlier groups.
 
+mod balancer;
+
 mod anonymous;
 mod dialer;
 mod error;
@@ -32,11 +34,14 @@ mod pki;
 mod uplink;
 mod work;
 
+mod machine;
+
 mod membership;
 mod session;
 mod token_client;
 
 mod renewal;
+mod review;
 
 mod supervisor;
 
@@ -52,6 +57,7 @@ pub use membership::{Cluster, LinkConfig, Membership};
 pub use objects::{CallError, Objects};
 pub use outbox::ProgrammedNetwork;
 pub use requested_usage::RequestedUsage;
+pub use review::{IdentityReview, review_identity};
 pub use supervisor::{Link, LinkGuard};
 pub use token_client::{GrantedToken, PodTokenRequest, TokenError, TokenIssuer};
 pub use token_rotation::TokenKeyWatch;

@@ -1,5 +1,6 @@
 //! Joins a cluster, and restores the membership after a restart.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use xebec_proto::token::JoinToken;
 use xebec_proto::v1::{JoinResponse, Role};
 
 use super::LinkError;
+use super::machine::Machine;
 use super::pki::{Credentials, Pki, SavedCluster};
 
 /// Applies separately to connecting and to the request; then the next master is tried.
@@ -68,16 +70,18 @@ impl Membership {
     pub async fn establish(config: &LinkConfig) -> Result<Membership, LinkError> {
         let pki = Pki::new(&config.data_dir);
         let servers = read_servers(&config.servers)?;
-        let (saved, credentials) = match pki.load()? {
+        let (mut saved, credentials) = match pki.load()? {
             Some(member) => member,
             None => join_and_save(config, &servers, &pki).await?,
         };
         let tls = read_credentials(&credentials)
             .map_err(|source| LinkError::Certificates { path: pki.directory().to_owned(), source })?;
-        let mut masters = saved.masters.clone();
-        masters.extend(servers.iter().map(Endpoint::to_string));
-        masters.sort();
-        masters.dedup();
+        let configured: Vec<String> = servers.iter().map(Endpoint::to_string).collect();
+        if !configured.is_empty() && configured != saved.servers {
+            saved.servers = configured;
+            save_or_warn(&pki, &saved);
+        }
+        let masters = saved.addresses();
         let confirmed = pki.load_cluster_id()?;
         let identity = ClusterIdentity::new(confirmed.as_deref().unwrap_or(&saved.cluster_id), confirmed.is_some());
         Ok(Membership { cluster: read_cluster(&saved)?, tls, pki, saved, identity, masters })
@@ -87,9 +91,33 @@ impl Membership {
     pub fn node_name(&self) -> &str {
         &self.saved.node_name
     }
+
+    /// Warns if these are not the taints with which the node registered. Afterwards only administrators change them.
+    pub fn compare_taints(&mut self, taints: &[String]) {
+        let given: BTreeSet<String> = taints.iter().cloned().collect();
+        match &self.saved.taints {
+            Some(registered) if *registered == given => {}
+            Some(registered) => tracing::warn!(
+                ?given,
+                ?registered,
+                "--node-taint applies only when a node registers; use `xebec taint`"
+            ),
+            None => {
+                self.saved.taints = Some(given);
+                save_or_warn(&self.pki, &self.saved);
+            }
+        }
+    }
 }
 
-fn read_servers(servers: &[String]) -> Result<Vec<Endpoint>, LinkError> {
+/// A full disk must not keep the agent from starting and freeing space.
+fn save_or_warn(pki: &Pki, saved: &SavedCluster) {
+    if let Err(error) = pki.save_cluster(saved) {
+        tracing::warn!(error = &error as &dyn std::error::Error, "failed to save the node's settings");
+    }
+}
+
+pub(crate) fn read_servers(servers: &[String]) -> Result<Vec<Endpoint>, LinkError> {
     servers.iter().map(|server| server.parse().map_err(LinkError::Server)).collect()
 }
 
@@ -127,7 +155,7 @@ fn check_addresses(response: &JoinResponse) -> Result<(), LinkError> {
     }
 }
 
-async fn join_and_save(
+pub(crate) async fn join_and_save(
     config: &LinkConfig,
     servers: &[Endpoint],
     pki: &Pki,
@@ -144,10 +172,13 @@ async fn join_and_save(
         cluster_cidr: joined.response.cluster_cidr.clone(),
         service_cidr: joined.response.service_cidr.clone(),
         masters: joined.response.masters.clone(),
+        servers: servers.iter().map(Endpoint::to_string).collect(),
+        taints: None,
     };
     read_cluster(&saved)?;
     check_addresses(&joined.response)?;
     pki.save(&saved, &joined)?;
+    Machine::load(pki).record_join()?;
     tracing::info!(node = saved.node_name, cluster = saved.cluster_id, "this node has joined the cluster");
     let credentials = Credentials {
         certificate: joined.client.chain.into_bytes(),
@@ -179,7 +210,7 @@ async fn join_any_server(
 }
 
 fn log_join_failure(server: &Endpoint, error: &JoinError) {
-    tracing::warn!(%server, error = error as &dyn std::error::Error, "cannot join yet; retrying");
+    tracing::warn!(%server, error = error as &dyn std::error::Error, "cannot join yet; check --server, and that the master runs and its port is open");
 }
 
 #[cfg(test)]
@@ -202,6 +233,7 @@ mod tests {
                 cluster_cidr: v4.into(),
                 service_cidr: v4.into(),
                 masters: Vec::new(),
+                ..SavedCluster::default()
             };
             let read = check_addresses(&response).and_then(|()| read_cluster(&saved));
             assert_eq!(read.map(|cluster| cluster.primary_family()).map_err(drop), expect, "{v4} {v6}");

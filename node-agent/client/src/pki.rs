@@ -4,6 +4,7 @@
 //! `<data dir>/pki`, which has mode 0700; the files have mode 0600. The cluster file is written last, so a node whose
 //! join was interrupted joins again.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -22,7 +23,7 @@ const CLUSTER_FILE: &str = "cluster.json";
 const CLUSTER_ID_FILE: &str = "cluster-id";
 
 /// Cluster information from the join response.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SavedCluster {
     pub(crate) node_name: String,
@@ -31,6 +32,24 @@ pub(crate) struct SavedCluster {
     pub(crate) service_cidr: String,
     /// API addresses, `host:port`.
     pub(crate) masters: Vec<String>,
+    /// The last `--server` addresses, which may be load balancers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) servers: Vec<String>,
+    /// The `--node-taint`s with which the node registered. Older agents did not save them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) taints: Option<BTreeSet<String>>,
+}
+
+impl SavedCluster {
+    /// Returns the `--server` addresses that are no master's own.
+    pub(crate) fn balancers(&self) -> impl Iterator<Item = &String> {
+        self.servers.iter().filter(|server| !self.masters.contains(server))
+    }
+
+    /// Returns every address at which a master may answer.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.masters.iter().chain(self.balancers()).cloned().collect()
+    }
 }
 
 /// Certificate, key and CA, as PEM. Each text may contain other PEM blocks too.
@@ -117,13 +136,13 @@ impl Pki {
         self.write(CLUSTER_FILE, &json)
     }
 
-    fn read(&self, name: &str) -> Result<Vec<u8>, LinkError> {
+    pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>, LinkError> {
         let path = self.directory.join(name);
         fs::read(&path).map_err(|source| LinkError::Io { operation: "read", path, source })
     }
 
     /// Writes a file atomically and durably: it is complete or absent, even after a power failure.
-    fn write(&self, name: &str, content: &[u8]) -> Result<(), LinkError> {
+    pub(crate) fn write(&self, name: &str, content: &[u8]) -> Result<(), LinkError> {
         let path = self.directory.join(name);
         let new = self.directory.join(format!("{name}.new"));
         let written = fs::OpenOptions::new()
@@ -158,6 +177,7 @@ mod tests {
             cluster_cidr: "10.42.0.0/16".into(),
             service_cidr: "10.43.0.0/16".into(),
             masters: vec!["m1:6443".into()],
+            ..SavedCluster::default()
         };
         let client = ChainAndKey { chain: "chain".into(), key: "key".into() };
         let response = JoinResponse { serving_ca: "ca".into(), ..Default::default() };

@@ -1,6 +1,6 @@
 //! Opens and closes sessions as the plan decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,16 +13,19 @@ use tokio::time::Instant;
 use tokio_util::sync::DropGuard;
 use xebec_node_plan::node::master_selection::identity::{Greeting, Verdict};
 use xebec_node_plan::node::master_selection::{Event, Masters, Millis, SessionAction};
+use xebec_proto::endpoint::Endpoint;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::v1::Hello;
 
 use super::anonymous::AnonymousDialer;
 use super::finder::MasterFinder;
 use super::isolation::{self, Watchdog};
+use super::machine::{Machine, Origin};
 use super::membership::Membership;
 use super::objects::{ObjectClient, Objects};
 use super::pki::Pki;
 use super::renewal::Renewal;
-use super::session::{self, SessionEvent, SessionUpdate};
+use super::session::{self, Answer, SessionError, SessionEvent, SessionUpdate};
 use super::{Cluster, ImageFinder, LinkError, NetworkUpdate, TokenIssuer, Uplink, Work};
 
 /// Capacity of the work queue. When it is full, the master has to wait.
@@ -30,6 +33,8 @@ const WORK_QUEUE_SIZE: usize = 64;
 const NETWORK_QUEUE_SIZE: usize = 1024;
 const EVENT_QUEUE_SIZE: usize = 64;
 const TICK: Duration = Duration::from_secs(1);
+/// After this long without any session, the `--server` addresses are asked for the masters again.
+const REDISCOVER_AFTER: Duration = Duration::from_secs(10);
 
 /// The agent's link to its cluster, split into the handles that its subsystems use.
 pub struct Link {
@@ -67,7 +72,13 @@ impl Link {
             takes_heartbeat_interval: true,
         };
         let (identity, tls) = watch::channel(membership.tls.clone());
-        let renewal = Renewal { pki: membership.pki.clone(), tls: identity, uplink: uplink.clone() };
+        let connected = watch::Sender::default();
+        let renewal = Renewal {
+            pki: membership.pki.clone(),
+            tls: identity,
+            uplink: uplink.clone(),
+            connected: connected.subscribe(),
+        };
         let renew: Arc<Notify> = Arc::default();
         let trusted_cas = watch::Sender::default();
         let renewal = tokio::spawn(renewal.run(renew.clone(), trusted_cas.subscribe()));
@@ -75,7 +86,6 @@ impl Link {
         let anonymous = AnonymousDialer::new(tls.clone(), known_masters);
         let last_revision = Arc::new(AtomicU64::new(0));
         let liveness = Arc::default();
-        let connected = watch::Sender::default();
         let finder = Arc::new(MasterFinder::new(connected.subscribe()));
         let objects = Arc::new(ObjectClient(connected.subscribe()));
         let tokens = objects.clone();
@@ -85,6 +95,7 @@ impl Link {
             renew,
             trusted_cas,
             hello,
+            is_copy: Machine::load(&membership.pki).origin() != Origin::Original,
             uplink: uplink.clone(),
             work,
             network,
@@ -150,6 +161,10 @@ struct Supervisor {
     /// The foreign cluster ID last logged for each master. Avoids repeated warnings, since the master is redialed every
     /// few seconds.
     logged: BTreeMap<String, String>,
+    failures: BTreeMap<String, FailureStreak>,
+    connected_at: Instant,
+    /// This is a copy, and the original has appeared.
+    is_displaced: bool,
 }
 
 impl Supervisor {
@@ -172,6 +187,9 @@ impl Supervisor {
             event_receiver,
             masters,
             logged: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            connected_at: started,
+            is_displaced: false,
         }
     }
 
@@ -179,12 +197,56 @@ impl Supervisor {
         tokio::spawn(self.context.watchdog.clone().count());
         let mut tick = tokio::time::interval(TICK);
         self.step(Event::Masters(self.membership.masters.clone())).await;
-        loop {
+        while !self.is_displaced {
             tokio::select! {
                 Some(event) = self.event_receiver.recv() => self.handle_session_event(event).await,
-                _ = tick.tick() => self.step(Event::Tick).await,
+                _ = tick.tick() => self.tick().await,
             }
         }
+        self.give_way().await;
+    }
+
+    async fn tick(&mut self) {
+        self.masters.send_replace(self.context.connected.borrow().with_balancer(&self.membership.saved.masters));
+        self.failures.retain(|master, _| self.sessions.contains_key(master));
+        if !self.context.connected.borrow().is_empty() {
+            self.connected_at = Instant::now();
+        } else if self.connected_at.elapsed() >= REDISCOVER_AFTER {
+            self.connected_at = Instant::now();
+            self.step(Event::Masters(self.membership.saved.addresses())).await;
+        }
+        self.step(Event::Tick).await;
+    }
+
+    /// Ends all sessions for good, and removes the pods, which run on the original.
+    async fn give_way(mut self) {
+        for master in self.sessions.keys().cloned().collect::<Vec<_>>() {
+            self.close(&master).await;
+        }
+        self.save(|pki| Machine::load(pki).record_duplicate()).await;
+        let error = Machine::load(&self.membership.pki).duplicate_error(self.membership.node_name());
+        tracing::error!(error = &error as &dyn std::error::Error, "leaving the cluster");
+        let revision = self.context.last_revision.load(Ordering::Relaxed);
+        self.context.work.send(Work::Synced { revision, pods: BTreeSet::new() }).await.ok();
+        // The agent's other parts need their channels open.
+        std::future::pending().await
+    }
+
+    fn handle_failure(&mut self, master: &str, failure: &SessionError) {
+        self.is_displaced |= self.context.is_copy && failure.answer() == Answer::InUse;
+        let error = failure as &dyn std::error::Error;
+        if self.failures.entry(master.to_owned()).or_default().failed() {
+            tracing::warn!(master, error, remedy = failure.remedy(), "sessions with master keep failing");
+        } else {
+            tracing::info!(master, error, "session with master failed");
+        }
+    }
+
+    /// Returns the load balancers to try for a master. If another master is reachable directly, this one is just down.
+    fn balancers(&self, master: &String) -> Vec<Endpoint> {
+        let saved = &self.membership.saved;
+        let are_needed = saved.masters.contains(master) && !self.context.connected.borrow().has_direct(&saved.masters);
+        saved.balancers().filter(|_| are_needed).filter_map(|address| address.parse().ok()).collect()
     }
 
     /// Handles a session's event. Events from a session that has been closed are ignored.
@@ -194,6 +256,7 @@ impl Supervisor {
         }
         let event = match news {
             SessionUpdate::Event(event) => event,
+            SessionUpdate::Failed(error) => return self.handle_failure(&master, &error),
             SessionUpdate::Greeted(greeting, reply) => {
                 // A session that has ended meanwhile is closed like any other.
                 reply.send(self.check_cluster_identity(&master, &greeting).await).ok();
@@ -201,6 +264,7 @@ impl Supervisor {
             }
         };
         if let Event::Masters(masters) = &event {
+            self.failures.remove(&master);
             self.save_masters(masters).await;
         }
         self.step(event).await;
@@ -254,7 +318,7 @@ impl Supervisor {
         let (subscribe, subscribed) = watch::channel(false);
         let events =
             session::EventSender { master: master.clone(), session: self.last_id, sender: self.event_sender.clone() };
-        let task = tokio::spawn(session::run(self.context.clone(), events, subscribed, after));
+        let task = tokio::spawn(session::run(self.context.clone(), events, subscribed, after, self.balancers(&master)));
         self.sessions.insert(master, RunningSession { id: self.last_id, task, subscribe });
     }
 
@@ -282,7 +346,6 @@ impl Supervisor {
         }
         self.membership.saved.masters = masters.to_vec();
         tracing::info!(?masters, "the list of masters has changed");
-        self.masters.send_replace(masters.to_vec());
         let saved = self.membership.saved.clone();
         self.save(move |pki| pki.save_cluster(&saved)).await;
     }

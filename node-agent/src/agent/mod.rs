@@ -7,6 +7,7 @@
 //! ```
 
 mod acknowledge;
+mod identity;
 mod reports;
 pub(crate) mod subsystems;
 
@@ -22,7 +23,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use xebec_model::networking::family::Family;
 use xebec_model::networking::reserved_ports::NODE_HEALTH;
-use xebec_node_client::{Cluster, ImageFinder, Link, LinkConfig, LinkError, LinkGuard, Membership};
+use xebec_node_client::{Cluster, ImageFinder, Link, LinkConfig, LinkError, LinkGuard};
 use xebec_node_host::layout::Layout;
 use xebec_node_host::saved::SaveError;
 use xebec_node_network::cni::{CniConfig, PluginNetworks};
@@ -119,6 +120,10 @@ impl Agent {
     }
 
     async fn start_inner(config: AgentConfig, mut cancel: BoxFuture<'static, ()>) -> Result<Option<Agent>, AgentError> {
+        tokio::select! {
+            reviewed = identity::review(&config) => reviewed?,
+            () = &mut cancel => return Ok(None),
+        }
         prepare(&config)?;
         if let Err(error) = config.registries.check() {
             tracing::warn!(
@@ -147,14 +152,14 @@ impl Agent {
     }
 
     async fn join(
-        config: AgentConfig,
+        mut config: AgentConfig,
         own_containerd: Option<PathBuf>,
         mut host: HostMonitor,
     ) -> Result<Agent, AgentError> {
         let runtime = connect(&config, own_containerd).await?;
         let version = retry_timeouts(|| runtime.version()).await?;
         let images = ImageDirectory::new(Layout::new(&config.data_dir).images(), runtime.clone());
-        let membership = Membership::establish(&link_config(&config)).await?;
+        let membership = identity::establish(&mut config).await?;
         let family = membership.cluster.primary_family();
         let config = config.with_primary_family(family).ok_or(AgentError::Address(family))?;
         let kubelet_port = KubeletPort::open(&config).await;

@@ -12,6 +12,8 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use xebec_proto::causes::chain;
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::ticks::every;
 
 use super::import::{import, remove_scratch};
@@ -32,6 +34,7 @@ pub struct ImageDirectory {
     generation: watch::Sender<u64>,
     seen: BTreeMap<PathBuf, FileStamp>,
     processed: BTreeMap<PathBuf, FileStamp>,
+    failures: FailureStreak,
     /// The size and modification time of the marker file at the last poll.
     loaded: Option<FileStamp>,
 }
@@ -44,6 +47,7 @@ impl ImageDirectory {
             generation: watch::Sender::new(0),
             seen: BTreeMap::new(),
             processed: BTreeMap::new(),
+            failures: FailureStreak::default(),
             loaded: None,
         }
     }
@@ -88,11 +92,12 @@ impl ImageDirectory {
             match import(self.runtime.as_ref(), &path, &self.directory).await {
                 Ok(names) => tracing::info!(path = %path.display(), ?names, "imported images"),
                 Err(error) if error.is_transient() => {
-                    tracing::info!(path = %path.display(), error = chain(&error), "image import failed temporarily; retrying");
+                    log_retry!(self.failures, path = %path.display(), error = chain(&error), "image import failed; retrying");
                     return;
                 }
                 Err(error) => tracing::warn!(path = %path.display(), error = chain(&error), "cannot import images"),
             }
+            self.failures.reset();
             self.processed.insert(path, stamp);
             self.generation.send_modify(|generation| *generation += 1);
         }

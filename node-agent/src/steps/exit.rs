@@ -9,6 +9,8 @@ use xebec_node_plan::pod::observed::{Exit, Running};
 use xebec_node_plan::pod_spec::lookup::container_of;
 use xebec_node_plan::unix_millis::UnixMillis;
 use xebec_proto::causes::chain;
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 
 use super::PodContext;
 use super::start::termination_log;
@@ -46,12 +48,13 @@ pub async fn watch(pod: PodContext, container: String, attempt: u32, running: Ru
 /// Waits for the exit only. Returns `None` if the runtime does not know the container (after a reboot, or if its shim
 /// was killed).
 pub(super) async fn wait_for_exit(pod: &PodContext, id: &str) -> Option<TaskExit> {
+    let mut failures = FailureStreak::default();
     loop {
         match pod.node.runtime.wait(id).await {
             Ok(task_end) => return Some(task_end),
             Err(error) if error.is_not_found() => return None,
             Err(error) => {
-                tracing::debug!(%id, error = chain(&error), "waiting for container failed; retrying");
+                log_retry!(failures, %id, error = chain(&error), "cannot wait for a container; check containerd's log");
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }

@@ -36,6 +36,7 @@ pub(crate) fn run(profile: Profile, once: bool) -> Result<()> {
     let plan = plans::up();
     progress.step("creating hosts: network namespaces on a bridge");
     let mut cluster = Cluster::prepare(plan.clone(), artifacts)?;
+    cluster.use_api_address();
     let started = start_cluster_and_shop(&mut cluster, &progress);
     let outcome = started.and_then(|()| run_until_interrupted(&cluster, &progress, &signals, once));
     shut_down(cluster, &plan, &progress, outcome)

@@ -22,7 +22,7 @@ Three masters, {workers} workers, {tills} till pods. In another terminal, as roo
 
   export KUBECONFIG={kubeconfig}
   alias xebec={xebec}
-  xebec cluster status                            show the leader
+  xebec cluster status                            show the leader, which holds the API's address {api}
   xebec get pods -n shop -o wide -w               watch the pods while you
   xebec delete pod -n shop -l app=till --no-wait  delete all till pods; they are replaced
   xebec scale deployment/till -n shop --replicas=12
@@ -38,6 +38,7 @@ Three masters, {workers} workers, {tills} till pods. In another terminal, as roo
 Ctrl-C stops everything.",
         pods = client.run(&["get", "pods", "-n", shop::NAMESPACE, "-o", "wide"])?,
         workers = cluster.workers.len(),
+        api = cluster.plan.api_address(),
         tills = shop::REPLICAS,
         kubeconfig = client.kubeconfig().display(),
         autoscaler = workspace().join("examples/shop/autoscaler.yaml").display(),

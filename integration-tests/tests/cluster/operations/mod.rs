@@ -3,4 +3,5 @@
 pub(crate) mod install;
 pub(crate) mod ordinary_events;
 pub(crate) mod pod_churn;
+pub(crate) mod real_networks;
 pub(crate) mod rolling_restart;

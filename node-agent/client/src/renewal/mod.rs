@@ -17,6 +17,7 @@ use xebec_proto::tls::{TlsError, certificates, fingerprint, fingerprint_of_all, 
 use xebec_proto::v1::{NodeCertificate, TrustedAuthorities};
 use xebec_proto::validity::{UnreadableCertificate, Validity};
 
+use super::dialer::ConnectedMasters;
 use super::membership::read_credentials;
 use super::pki::{Credentials, Pki, SavedCluster};
 use super::{LinkError, Uplink};
@@ -61,6 +62,7 @@ pub(crate) struct Renewal {
     pub(crate) pki: Pki,
     pub(crate) tls: watch::Sender<Arc<ClientConfig>>,
     pub(crate) uplink: Uplink,
+    pub(crate) connected: watch::Receiver<ConnectedMasters>,
 }
 
 impl Renewal {
@@ -114,12 +116,13 @@ impl Renewal {
     /// Renews the certificate if needed, and returns the time until the next check. A certificate signed by one of the
     /// `outgoing` CAs is renewed regardless of its age.
     async fn renew(&self, when: RenewWhen, outgoing: &[Bytes]) -> Result<Duration, RenewalError> {
-        let (cluster, mut credentials) = self.pki.load()?.ok_or(LinkError::NotInvited)?;
+        let (mut cluster, mut credentials) = self.pki.load()?.ok_or(LinkError::NotInvited)?;
         let wait = self.report_certificate(&credentials)?;
         if when == RenewWhen::Due && !wait.is_zero() && !is_signed_by(outgoing, &credentials.certificate)? {
             return Ok(wait);
         }
         let current_tls = self.tls.borrow().clone();
+        cluster.masters = self.connected.borrow().with_balancer(&cluster.masters);
         let keyed = request_certificate(&cluster, &current_tls, outgoing).await?;
         (credentials.certificate, credentials.key) = (keyed.chain.clone().into_bytes(), keyed.key.clone().into_bytes());
         let renewed = read_credentials(&credentials)?;

@@ -61,6 +61,7 @@ impl Member {
             cluster_cidr: "10.42.0.0/16".into(),
             service_cidr: "10.43.0.0/16".into(),
             masters: vec!["127.0.0.1:1".into(), listener.local_addr().unwrap().to_string()],
+            ..SavedCluster::default()
         };
         let response = JoinResponse { serving_ca: issuer.pem(), ..JoinResponse::default() };
         let joined = JoinCredentials { client: leaf(&issuer, years), serving: None, peer: None, response };
@@ -69,7 +70,11 @@ impl Member {
         let tls = watch::Sender::new(read_credentials(&pki.load().unwrap().unwrap().1).unwrap());
         let request_count = Arc::new(AtomicUsize::new(0));
         tokio::spawn(serve(listener, acceptor(&issuer), Signer { issuer, request_count: request_count.clone() }));
-        Member { renewal: Renewal { pki, tls, uplink: Uplink::new() }, request_count, _directory: directory }
+        Member {
+            renewal: Renewal { pki, tls, uplink: Uplink::new(), connected: watch::Sender::default().subscribe() },
+            request_count,
+            _directory: directory,
+        }
     }
 
     fn certificate(&self) -> Vec<u8> {

@@ -5,22 +5,22 @@ mod transmit;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use receive::SessionReceiver;
-use rustls::ClientConfig;
+use rustls::{CertificateError, ClientConfig};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
-use tonic::{Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 use xebec_node_plan::network::addresses::RangesV6;
 use xebec_node_plan::node::master_selection::Event;
 use xebec_node_plan::node::master_selection::identity::{Greeting, Verdict};
 use xebec_proto::dial::{DialError, dial_session};
 use xebec_proto::endpoint::{Endpoint, EndpointError};
-use xebec_proto::session::HeartbeatInterval;
+use xebec_proto::session::{COPY_KEY, HeartbeatInterval, INSTANCE_KEY};
 use xebec_proto::v1::node_down::Message as Down;
 use xebec_proto::v1::node_up::Message as Up;
 use xebec_proto::v1::nodes_client::NodesClient;
@@ -28,7 +28,7 @@ use xebec_proto::v1::{Hello, NodeDown, NodeUp, TrustedAuthorities, Welcome};
 
 use super::dialer::{ConnectedMasters, Master};
 use super::isolation::Watchdog;
-use super::{NetworkUpdate, Uplink, Work};
+use super::{NetworkUpdate, Uplink, Work, balancer};
 
 /// Timeouts for connecting and for the Welcome. A master that is short of CPU can be slow with each.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,6 +37,9 @@ const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_MESSAGE_SIZE: usize = 64 << 20;
 /// Number of reports that can be queued for the connection.
 const OUTBOUND_QUEUE_SIZE: usize = 64;
+
+/// Identifies this process to the masters.
+static INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);
 
 /// State shared by all sessions.
 #[derive(Clone)]
@@ -48,6 +51,8 @@ pub(crate) struct SessionContext {
     /// The trusted CAs, as last received from a master.
     pub(crate) trusted_cas: watch::Sender<TrustedAuthorities>,
     pub(crate) hello: Hello,
+    /// Whether the data directory may come from another machine.
+    pub(crate) is_copy: bool,
     pub(crate) uplink: Uplink,
     pub(crate) work: mpsc::Sender<Work>,
     pub(crate) network: mpsc::Sender<NetworkUpdate>,
@@ -86,6 +91,7 @@ pub(crate) struct SessionEvent {
 
 pub(crate) enum SessionUpdate {
     Event(Event),
+    Failed(SessionError),
     /// The session accepts nothing from the master until it has the verdict.
     Greeted(Greeting, oneshot::Sender<Verdict>),
 }
@@ -152,18 +158,67 @@ impl From<Status> for SessionError {
     }
 }
 
+/// What a master thinks of this node's identity, in order of weight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Answer {
+    None,
+    Rejected,
+    Accepted,
+    /// Another agent has a session as this node.
+    InUse,
+}
+
+impl SessionError {
+    pub(crate) fn answer(&self) -> Answer {
+        use CertificateError::{BadSignature, UnknownIssuer};
+        match self {
+            Self::Status(status) if status.code() == Code::Unauthenticated => Answer::Rejected,
+            Self::Status(status) if status.code() == Code::AlreadyExists => Answer::InUse,
+            Self::Dial(error)
+                if matches!(error.tls(), Some(rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature))) =>
+            {
+                Answer::Rejected
+            }
+            _ => Answer::None,
+        }
+    }
+
+    pub(crate) fn remedy(&self) -> &'static str {
+        match self.answer() {
+            Answer::Rejected => {
+                "this Node was deleted, or its certificates are outdated; restart the agent with a valid join token"
+            }
+            Answer::InUse => "give each machine its own --node-name and a join token",
+            Answer::None | Answer::Accepted => {
+                "check that the master runs, that its port is open and that the clocks agree; if all masters have new \
+                 addresses, restart the agent with one as --server"
+            }
+        }
+    }
+}
+
+/// Opens a session only to learn whether the master accepts it.
+pub(crate) async fn probe(master: Endpoint, tls: Arc<ClientConfig>, node: &str, is_copy: bool) -> Answer {
+    let opened = async {
+        let (outbound, messages) = mpsc::channel(1);
+        transmit::send(&outbound, Up::Hello(Hello { node_name: node.to_owned(), ..Hello::default() })).await?;
+        open(dial_session(&master, tls, DIAL_TIMEOUT).await?, messages, is_copy).await
+    };
+    opened.await.map_or_else(|error| error.answer(), |_| Answer::Accepted)
+}
+
 /// Waits for `after`, connects, and runs the session until it fails; then reports it as lost.
 pub(crate) async fn run(
     context: SessionContext,
     events: EventSender,
     subscribed: watch::Receiver<bool>,
     after: Duration,
+    balancers: Vec<Endpoint>,
 ) {
     tokio::time::sleep(after).await;
     context.watchdog.responsive().await;
-    if let Err(error) = run_session(&context, &events, subscribed).await {
-        let master = events.master.as_str();
-        tracing::info!(master, error = &error as &dyn std::error::Error, "session with master failed");
+    if let Err(error) = run_session(&context, &events, subscribed, &balancers).await {
+        events.send(SessionUpdate::Failed(error)).await;
     }
     events.send_event(Event::Lost(events.master.clone())).await;
 }
@@ -172,24 +227,27 @@ async fn run_session(
     context: &SessionContext,
     events: &EventSender,
     subscribed: watch::Receiver<bool>,
+    balancers: &[Endpoint],
 ) -> Result<(), SessionError> {
     let endpoint: Endpoint = events.master.parse()?;
     let tls = context.tls.borrow().clone();
-    let channel = dial_session(&endpoint, tls, DIAL_TIMEOUT).await?;
+    let (channel, balancer) = balancer::connect(&endpoint, &tls, balancers).await?;
+    let api_endpoints = balancer::addresses(balancer.as_ref()).await;
     let (outbound, messages) = mpsc::channel(OUTBOUND_QUEUE_SIZE);
     transmit::send(&outbound, Up::Hello(context.hello.clone())).await?;
-    let (welcome, inbound) = open(channel.clone(), messages).await?;
+    let (welcome, inbound) = open(channel.clone(), messages, context.is_copy).await?;
     events.check_cluster(&welcome).await?;
-    tracing::info!(master = events.master, name = welcome.master_name, "session with master established");
+    let through = balancer.as_ref().map(ToString::to_string);
+    tracing::info!(master = events.master, name = welcome.master_name, through, "session with master established");
     events.send_event(Event::Connected(events.master.clone())).await;
     if let Some(ranges) = ranges_v6(&welcome) {
         context.network.send(NetworkUpdate::RangesV6(ranges)).await.map_err(|_| SessionError::ShuttingDown)?;
     }
     let interval = HeartbeatInterval::from_millis(welcome.heartbeat_millis);
     events.send_event(Event::Masters(welcome.masters)).await;
-    let master = Arc::new(Master::new(endpoint, channel, context.tls.clone()));
+    let master = Arc::new(Master::new(endpoint, channel, context.tls.clone()).through(balancer));
     context.connected.send_modify(|masters| masters.put(&events.master, &master));
-    let receiver = SessionReceiver::new(context.clone(), events.clone(), master, subscribed.clone());
+    let receiver = SessionReceiver::new(context.clone(), events.clone(), master, subscribed.clone(), api_endpoints);
     tokio::select! {
         result = receiver.run(inbound, interval) => result,
         result = transmit::run(context, outbound, subscribed, interval) => result,
@@ -206,10 +264,16 @@ fn ranges_v6(welcome: &Welcome) -> Option<RangesV6> {
 async fn open(
     channel: Channel,
     messages: mpsc::Receiver<NodeUp>,
+    is_copy: bool,
 ) -> Result<(Welcome, Streaming<NodeDown>), SessionError> {
     let mut client = NodesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_SIZE);
+    let mut request = Request::new(ReceiverStream::new(messages));
+    request.metadata_mut().insert(INSTANCE_KEY, (*INSTANCE).into());
+    if is_copy {
+        request.metadata_mut().insert(COPY_KEY, 1_u16.into());
+    }
     let opened = async {
-        let mut inbound = client.session(ReceiverStream::new(messages)).await?.into_inner();
+        let mut inbound = client.session(request).await?.into_inner();
         let first = inbound.message().await?;
         Ok::<_, Status>((first, inbound))
     };

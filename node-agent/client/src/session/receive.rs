@@ -1,6 +1,7 @@
 //! The receiving half of a session: turns the master's messages into work.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use xebec_proto::v1::node_down::Message;
 use xebec_proto::v1::{NetworkChange, NodeDown, OpenStream, PodAssigned, PodRemoved, SyncComplete};
 
 use super::{EventSender, SessionContext, SessionError};
+use crate::balancer::redirect_api_service;
 use crate::dialer::Master;
 use crate::{NetworkUpdate, StreamDialer, Work};
 
@@ -36,6 +38,8 @@ pub(crate) struct SessionReceiver {
     subscribed: watch::Receiver<bool>,
     sync: SyncState,
     masters: Vec<String>,
+    /// The addresses of the load balancer that this session goes through, if any.
+    balancer: Vec<SocketAddr>,
 }
 
 impl SessionReceiver {
@@ -44,8 +48,9 @@ impl SessionReceiver {
         events: EventSender,
         master: Arc<Master>,
         subscribed: watch::Receiver<bool>,
+        balancer: Vec<SocketAddr>,
     ) -> SessionReceiver {
-        SessionReceiver { context, events, master, subscribed, sync: SyncState::None, masters: Vec::new() }
+        SessionReceiver { context, events, master, subscribed, sync: SyncState::None, masters: Vec::new(), balancer }
     }
 
     /// Reads until the session ends. Passing work on may block; nothing is read meanwhile, which applies backpressure
@@ -159,7 +164,8 @@ impl SessionReceiver {
         self.work(Work::PodRemoved(removed)).await
     }
 
-    async fn network_change(&mut self, change: NetworkChange) -> Result<(), SessionError> {
+    async fn network_change(&mut self, mut change: NetworkChange) -> Result<(), SessionError> {
+        redirect_api_service(&mut change, &self.balancer);
         self.begin_sync().await?;
         self.context.uplink.network_change_received(&change);
         self.network(NetworkUpdate::Change(Box::new(change))).await

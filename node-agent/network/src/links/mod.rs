@@ -20,9 +20,10 @@ use nix::sys::socket::SockProtocol;
 use overlay::{AddressPresence, Overlay};
 use pod_devices::{PodDevices, RepairContext};
 use xebec_node_client::Uplink;
-use xebec_node_plan::network::addresses::NodeV6;
+use xebec_node_plan::network::addresses::{Addresses, NodeV6};
 use xebec_node_plan::network::dns::{LISTEN, LISTEN_V6};
 use xebec_node_plan::network::encryption::{DEVICES, Peer};
+use xebec_node_plan::network::pseudo_ipv4::ranges;
 use xebec_node_plan::network::routes;
 use xebec_node_plan::network::routes::OVERLAY_DEVICE;
 use xebec_node_plan::network::service::Endpoint;
@@ -235,6 +236,17 @@ impl Links {
         let NetworkState { netlink, config, .. } = &*self.shared;
         let Routing { subnet, services, peers, announced, .. } = routing;
         let (pod_cidrs, node_address) = ((*subnet, v6.map(|v6| v6.subnet)), config.node.first);
+        let own_networks: Vec<IpNetwork> = netlink.networks().await?.into_iter().map(|(_, network)| network).collect();
+        let conflict = |range: IpNetwork| cut_off(range, &own_networks, config.node);
+        let own_ranges = ranges(*subnet, pod_cidrs.1).map(|range| ("--cluster-cidr", range));
+        for (flag, range) in own_ranges.chain(services.iter().map(|range| ("--service-cidr", *range))) {
+            if let Some(network) = conflict(range) {
+                let source = std::io::Error::other(format!(
+                    "it overlaps this node's {network}; create the cluster with another {flag}"
+                ));
+                return Err(NetworkError::Io { operation: "route", path: range.to_string().into(), source });
+            }
+        }
         self.shared.set_subnet(pod_cidrs)?;
         let overlay = Overlay { node_address, presence: self.presence, subnet: *subnet, services, v6 };
         let mut changed = overlay::ensure(netlink, snapshot, &overlay).await?;
@@ -248,13 +260,28 @@ impl Links {
         if self.presence != AddressPresence::Lost {
             entries.extend(encryption::fit_overlay(netlink, node_address).await?);
         }
-        entries.extend(overlay::reconcile(netlink, &overlay, &self.tunnels).await?);
+        let is_harmless =
+            |peer: &routes::Peer| ranges(peer.subnet, peer.subnet_v6).all(|range| conflict(range).is_none());
+        let (routed, skipped): (Vec<routes::Peer>, Vec<routes::Peer>) =
+            self.tunnels.iter().copied().partition(is_harmless);
+        if !skipped.is_empty() && !is_repair {
+            let message = "the pods of another node are unreachable, because their range overlaps this node's network; \
+                           create the cluster with another --cluster-cidr";
+            self.shared.warnings.warn("RangeConflict", message);
+        }
+        entries.extend(overlay::reconcile(netlink, &overlay, &routed).await?);
         if before == self.tunnels && was_active == self.encryption.is_active() {
             changed.extend(entries);
         }
         changed.extend(announce::reconcile(netlink, config.node, announced).await?);
         Ok(changed)
     }
+}
+
+/// Returns the network of one of the node's addresses, if a route to `range` would replace or override the route to it.
+fn cut_off(range: IpNetwork, networks: &[IpNetwork], node: Addresses) -> Option<IpNetwork> {
+    let is_hidden = |network: &IpNetwork| range.contains(network.ip()) && range.prefix() >= network.prefix();
+    networks.iter().copied().filter(is_hidden).find(|network| node.all().any(|address| address == network.ip()))
 }
 
 pub(crate) fn is_tunnel(device: &str) -> bool {
@@ -339,5 +366,15 @@ mod tests {
             }
         });
         test.join().unwrap();
+    }
+
+    #[test]
+    fn range_cuts_the_node_off_if_its_route_would_win_over_the_local_one() {
+        let lan: IpNetwork = "10.42.0.7/24".parse().unwrap();
+        let cuts_off = |range: &str| cut_off(range.parse().unwrap(), &[lan], lan.ip().into()).is_some();
+        assert_eq!(
+            ["10.42.0.0/24", "10.42.0.0/25", "10.42.0.0/16", "10.42.1.0/24"].map(cuts_off),
+            [true, true, false, false]
+        );
     }
 }
