@@ -37,16 +37,19 @@ impl Warnings {
     }
 
     fn report(&self, regarding: ObjectRef, object: Option<Stored>, reason: &'static str, message: &str) {
+        // In a new cluster the event fails until the object exists, and must then be repeated.
+        let uid = object.map(|stored| stored.object.meta().uid.clone()).unwrap_or_default();
+        let key = format!("{uid} {message}");
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.retain(|_, reported_at| reported_at.elapsed() < REPEAT_AFTER);
-        if recent.contains_key(message) || recent.len() >= MAX_RECENT {
+        if recent.contains_key(&key) || recent.len() >= MAX_RECENT {
             return;
         }
-        recent.insert(message.to_owned(), Instant::now());
+        recent.insert(key, Instant::now());
         tracing::warn!(reason, "{message}");
         (self.record)(ObjectEvent {
             regarding,
-            uid: object.map(|stored| stored.object.meta().uid.clone()).unwrap_or_default(),
+            uid,
             kind: EventType::Warning,
             reason,
             message: message.to_owned(),

@@ -2,25 +2,8 @@
 
 use std::fs;
 
+use super::disaster_recovery::free_address;
 use super::harness::{Masters, until};
-
-/// Returns the flags that move a master to another loopback address, with the same ports.
-fn moved_to(masters: &Masters, name: &str, address: &str) -> Vec<String> {
-    let file: serde_json::Value =
-        serde_json::from_slice(&fs::read(masters.dir(name).join("master.json")).expect("read master.json"))
-            .expect("JSON");
-    let listen =
-        |key: &str| format!("{address}:{}", file[key].as_str().and_then(|old| old.rsplit(':').next()).expect("a port"));
-    vec![
-        format!("--advertise-address={address}"),
-        format!("--listen={}", listen("listen")),
-        format!("--peer-listen={}", listen("peerListen")),
-    ]
-}
-
-fn borrowed(flags: &[String]) -> Vec<&str> {
-    flags.iter().map(String::as_str).collect()
-}
 
 fn wait_for_warning(masters: &Masters, name: &str, parts: &[&str]) {
     until(&format!("{name} warns about {parts:?}"), || {
@@ -48,13 +31,13 @@ fn renumbered_master_rejoins_and_a_copy_of_a_running_one_is_refused() {
     assert!(copied.unwrap().success());
     masters.restart("m2");
     masters.wait_for_voters("m2", 3);
-    let flags = moved_to(&masters, "m2", "127.0.0.2");
-    masters.restart_with("copy", &borrowed(&flags));
+    let flags = ["--advertise-address=127.0.0.2"];
+    masters.restart_with("copy", &flags);
     let (status, _) = masters.wait_for_exit("copy");
     assert!(!status.success() && masters.read_log("copy").contains("master m2 already runs at 127.0.0.1:"));
 
     masters.kill("m2");
-    masters.restart_with("m2", &borrowed(&flags));
+    masters.restart_with("m2", &flags);
     masters.wait_for_voters("m2", 3);
     until("the new address is saved", || {
         let saved = fs::read_to_string(masters.dir("m2").join("master.json")).unwrap();
@@ -79,8 +62,8 @@ fn restore_takes_the_data_directory_and_a_new_address_from_its_settings() {
     masters.kill("m1");
     fs::write(masters.path("server.yaml"), format!("data-dir: {}\nname: other\n", masters.dir("m1").display()))
         .unwrap();
-    let flags = moved_to(&masters, "m1", "127.0.0.3");
-    let restore = [&["snapshot", "restore", "backup.snap", "--config", "server.yaml"], &borrowed(&flags)[..]].concat();
+    let flags = ["--advertise-address=127.0.0.3"];
+    let restore = [&["snapshot", "restore", "backup.snap", "--config", "server.yaml"], &flags[..]].concat();
     let restored = masters.try_run("m1", &restore);
     assert!(
         restored.success && restored.stderr.contains("--name other is ignored, and m1 stays"),
@@ -92,19 +75,17 @@ fn restore_takes_the_data_directory_and_a_new_address_from_its_settings() {
     assert!(masters.run("m1", &["cluster", "members"]).contains("127.0.0.3:") && masters.has_config_map("m1", "kept"));
     assert!(masters.api_url("m1").starts_with("https://localhost:"));
 
-    let flags = moved_to(&masters, "m1", "127.0.0.4");
+    let [api, peers] = [free_address(), free_address()];
+    let flags = ["--advertise-address=127.0.0.1", "--listen", &api, "--peer-listen", &peers];
     masters.run(
         "m1",
-        &[
-            &["snapshot", "restore", "backup.snap", "--data-dir=drill", "--pki=m1/pki", "--name=drill"],
-            &borrowed(&flags)[..],
-        ]
-        .concat(),
+        &[&["snapshot", "restore", "backup.snap", "--data-dir=drill", "--pki=m1/pki", "--name=drill"], &flags[..]]
+            .concat(),
     );
     masters.restart("drill");
     masters.create_config_map("drill", "written");
     std::thread::sleep(std::time::Duration::from_secs(1));
-    assert!(masters.api_url("drill").starts_with("https://127.0.0.4:"), "a copy must not take the original's name");
+    assert!(masters.api_url("drill").starts_with("https://127.0.0.1:"), "a copy must not take the original's name");
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn master_is_restored_from_a_snapshot_by_name() {
 
 /// Returns a free address. A restored master listens on the addresses given to the restore, so they must be chosen in
 /// advance.
-fn free_address() -> String {
+pub(super) fn free_address() -> String {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
     listener.local_addr().expect("it is bound").to_string()
 }

@@ -167,7 +167,7 @@ async fn wait_for(condition: impl Fn() -> bool) -> bool {
 
 fn unreachable_message(Member { name, peer_address, .. }: &Member) -> String {
     format!(
-        "master {name} does not keep up with the leader at {peer_address}: start it, open that port, or correct its \
+        "master {name} at {peer_address} is unreachable or far behind: start it, open that port, or correct its \
          --advertise-address; if it is lost, run `xebec cluster remove-member {name}`"
     )
 }

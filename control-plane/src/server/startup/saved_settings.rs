@@ -23,9 +23,14 @@ pub(in crate::server) fn with_addresses(
     if options.explicit_flags.contains("advertise-address") {
         file.advertise_address.clone_from(&config.advertise_address);
     }
-    let choose = |flag: &str, configured: SocketAddr, default, recorded| {
-        let is_set = configured != default || options.explicit_flags.contains(flag);
-        if is_set && configured.port() != 0 { configured } else { recorded }
+    let choose = |flag: &str, configured: SocketAddr, default, recorded: SocketAddr| {
+        if configured != default || options.explicit_flags.contains(flag) {
+            return if configured.port() == 0 { SocketAddr::new(configured.ip(), recorded.port()) } else { configured };
+        }
+        // A listener on the advertised address moves with it.
+        let moved =
+            file.advertise_address.parse().ok().filter(|_| saved.advertise_address.parse() == Ok(recorded.ip()));
+        moved.map_or(recorded, |address| SocketAddr::new(address, recorded.port()))
     };
     [file.listen, file.peer_listen] = listen_addresses(&ServerConfig {
         listen: choose("listen", config.listen, default.listen, saved.listen),
@@ -64,7 +69,7 @@ pub(in crate::server) async fn at_start(
         "--advertise-address {new} is not a network address of this machine, so this master stays at {old}; correct the \
          flag, or remove the master and join it again"
     );
-    (MasterFile { advertise_address: old.clone(), ..file }, Some(warning))
+    (with_addresses(saved, &ServerConfig { advertise_address: old.clone(), ..config.clone() }, options), Some(warning))
 }
 
 /// Returns a warning if the saved address is not one of this machine's. Behind NAT that is correct, so it is kept.

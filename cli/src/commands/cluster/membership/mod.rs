@@ -1,5 +1,6 @@
 //! Implements `xebec cluster`: shows Raft membership and lag, and changes the leader or the members.
 
+mod direct;
 mod hash_check;
 mod node_heartbeats;
 mod protections;
@@ -57,14 +58,14 @@ async fn show(
 }
 
 async fn transfer_leader(connection: &Connection, to: String) -> Result<()> {
-    let session = Session::open(connection).await?;
+    let session = direct::open(connection).await?;
     let response = session.cluster().transfer_leader(session.request(TransferLeaderRequest { to })).await?;
     let leader = response.into_inner().leader.unwrap_or_default().name;
     print::line(&print::escape(&format!("{leader} is now the leader")))
 }
 
 async fn remove_member(connection: &Connection, member: String) -> Result<()> {
-    let session = Session::open(connection).await?;
+    let session = direct::open(connection).await?;
     let response = session.cluster().remove_member(session.request(RemoveMemberRequest { member })).await?.into_inner();
     let removed = response.removed.unwrap_or_default().name;
     let mut remaining: Vec<String> = response.members.into_iter().map(|member| member.name).collect();

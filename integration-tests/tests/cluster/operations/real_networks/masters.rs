@@ -82,7 +82,8 @@ pub(super) fn fail_over(cluster: &mut Cluster) -> Result<()> {
         }
         wait_until_whole(cluster)?;
     }
-    Ok(())
+    cluster.client().run(&["cluster", "transfer-leader"])?;
+    wait_until_whole(cluster)
 }
 
 /// Follows the guide "Change addresses". The worker finds the masters through its `--server`, without a restart.
