@@ -15,7 +15,7 @@ use xebec_model::settings::network_settings::Encryption;
 use xebec_node_agent::node_info::host_check::{self, Finding};
 use xebec_proto::session::HeartbeatInterval;
 
-use super::server_options::{join, options, saved};
+use super::server_options::{join, options, saved, with_token};
 use super::signals::Signals;
 use super::{log, notify, snapshots};
 use crate::args::{ServerArguments, Span};
@@ -36,7 +36,7 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
     log::start()?;
     let signals = Signals::catch()?;
     let file = arguments.config.as_deref().map(|named| install::file_of_unit(&InstallRoot::new(None), named));
-    let settings = settings::resolve(&arguments, file.as_deref())?;
+    let settings = with_token(settings::resolve(&arguments, file.as_deref())?)?;
     let (to, mode) = (settings.write_kubeconfig.clone(), settings.write_kubeconfig_mode);
     let options = options(&settings)?;
     let config = config(settings.clone())?;
@@ -82,6 +82,7 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
 
 /// Validates the settings without starting a master.
 pub(crate) fn check(settings: ServerArguments) -> Result<()> {
+    let settings = with_token(settings)?;
     options(&settings)?;
     config(settings).map(drop)
 }
@@ -211,7 +212,7 @@ fn audit(settings: &ServerArguments) -> AuditConfig {
 }
 
 /// Returns the advertise address: the given one, or the default address in the cluster's primary IP family.
-pub(crate) fn advertise(configured: Option<String>, cluster: &Cidrs) -> Result<String> {
+fn advertise(configured: Option<String>, cluster: &Cidrs) -> Result<String> {
     let default = || host::default_address(cluster.primary_family()).context("--advertise-address is needed");
     configured.map_or_else(|| Ok(default()?.to_string()), Ok)
 }

@@ -22,6 +22,14 @@ pub(crate) fn saved(settings: &ServerArguments) -> Option<MasterFile> {
     MasterFile::load(settings.data_dir.as_deref().unwrap_or(Path::new(Role::Server.data_dir()))).ok().flatten()
 }
 
+/// Reads the token file into the settings. It may be a pipe, which can be read only once.
+pub(super) fn with_token(mut settings: ServerArguments) -> Result<ServerArguments, SettingsError> {
+    if settings.token_file.is_some() {
+        settings.token = Some(token(&settings)?.unwrap_or_default());
+    }
+    Ok(settings)
+}
+
 pub(crate) fn options(settings: &ServerArguments) -> Result<StartOptions> {
     let mut options = StartOptions::default();
     options.explicit_flags = settings::explicit_values(settings)?.into_iter().map(|(flag, _)| flag).collect();
@@ -102,6 +110,9 @@ fn api_host(text: &str) -> Result<Option<String>, SettingsError> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+
     use super::*;
 
     #[test]
@@ -114,5 +125,20 @@ mod tests {
         assert_eq!((api_host(NONE).unwrap(), api_address(NONE).unwrap()), (None, None));
         assert!(["", "a b", "a,b", "http://a", "*.example"].iter().all(|text| api_host(text).is_err()));
         assert!(["", "a.example", "10.0.0.9/24", "0.0.0.0", "127.0.0.9"].iter().all(|text| api_address(text).is_err()));
+    }
+
+    #[test]
+    fn token_file_may_be_a_pipe() {
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        write!(writer, "XB1{}::{}.{}", "a".repeat(64), "b".repeat(10), "c".repeat(40)).unwrap();
+        drop(writer);
+        let settings = ServerArguments {
+            data_dir: Some("/nonexistent".into()),
+            advertise_address: Some("127.0.0.1".to_owned()),
+            server: Some("127.0.0.1".to_owned()),
+            token_file: Some(format!("/proc/self/fd/{}", reader.as_raw_fd()).into()),
+            ..ServerArguments::default()
+        };
+        crate::daemon::server::check(settings).expect("the token is read once");
     }
 }
