@@ -301,18 +301,28 @@ async fn reads_from_disk_detect_corruption() {
 async fn purged_segments_are_recycled() {
     let disk = MemoryDisk::default();
     let wal = open(&disk).unwrap();
-    for step in 0..40 {
-        append_each(&wal, 1, step * 30..step * 30 + 30).await;
-        wal.purge(id(1, step * 30 + 19)).await.unwrap();
+    let mut end = 0;
+    // Whether a given segment is a recycled file or a new one depends on the timing of the pool's thread.
+    while end < 1200 || !has_stale_records(&disk, &segments(&disk).pop().unwrap()) {
+        assert!(end < 3000, "no segment is a recycled file");
+        append_each(&wal, 1, end..end + 30).await;
+        wal.purge(id(1, end + 19)).await.unwrap();
+        end += 30;
     }
     wal.close().await;
     assert!(disk.paths().len() <= 10, "files: {:?}", disk.paths());
-    let last = segments(&disk).pop().expect("at least one segment exists");
-    let number = u64::from_str_radix(last.file_stem().unwrap().to_str().unwrap(), 16).unwrap();
+    let number = segment_number(&segments(&disk).pop().unwrap());
     assert!(number > 20, "{number} segments were written");
-    let rest = &read_file(&disk, &last)[..];
-    assert!((1..number).any(|old| (0..rest.len()).step_by(8).any(|at| record::read(old, rest, at).is_some())));
-    assert_eq!(contents(&open(&disk).unwrap()), numbered(1, 1190..1200));
+    assert_eq!(contents(&open(&disk).unwrap()), numbered(1, end - 10..end));
+}
+
+fn segment_number(path: &Path) -> u64 {
+    u64::from_str_radix(path.file_stem().unwrap().to_str().unwrap(), 16).unwrap()
+}
+
+fn has_stale_records(disk: &MemoryDisk, segment: &Path) -> bool {
+    let bytes = &read_file(disk, segment)[..];
+    (1..segment_number(segment)).any(|old| (0..bytes.len()).step_by(8).any(|at| record::read(old, bytes, at).is_some()))
 }
 
 /// All records have the same size, so the stale records of a recycled file are exactly aligned with the new ones.
