@@ -16,11 +16,10 @@ use std::os::unix::fs::{DirBuilderExt, FileTypeExt};
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::Path;
 
-use futures::StreamExt;
-use futures::stream::BoxStream;
+use futures::{TryStreamExt, stream};
+use rustix::net::{Shutdown, shutdown};
 use tokio::io::{AsyncWriteExt, DuplexStream, duplex, split};
 use tokio::net::{UnixListener, UnixStream};
-use tokio_stream::wrappers::UnixListenerStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Router;
 use xebec_proto::causes::chain;
@@ -36,28 +35,34 @@ const PIPE_SIZE: usize = 64 << 10;
 /// Serves on the socket in this directory until the agent stops.
 pub(crate) async fn serve(directory: &Path, router: Router, stop: CancellationToken) {
     let path = directory.display();
-    let served = match listen(directory).await {
-        Ok(clients) => stop.run_until_cancelled(router.serve_with_incoming(clients)).await,
-        Err(error) => {
-            tracing::warn!(%path, %error, "failed to listen on the kubelet socket");
-            return;
+    match listen(directory).await {
+        Ok(listener) => {
+            if let Err(error) = serve_until_stopped(&listener, router, stop).await {
+                tracing::error!(%path, error = chain(&error), "the server on the kubelet socket failed");
+            }
         }
-    };
-    if let Some(Err(error)) = served {
-        tracing::error!(%path, error = chain(&error), "the server on the kubelet socket failed");
+        Err(error) => tracing::warn!(%path, %error, "failed to listen on the kubelet socket"),
     }
 }
 
+async fn serve_until_stopped(listener: &UnixListener, router: Router, stop: CancellationToken) -> io::Result<()> {
+    let accepted = stream::poll_fn(|cx| listener.poll_accept(cx).map(Some));
+    let clients = accepted.map_ok(|(client, _)| with_valid_authority(client));
+    let served = stop.run_until_cancelled(router.serve_with_incoming(clients)).await;
+    // Closing is not enough: a child process holds a copy until its exec, and would pass for another kubelet.
+    shutdown(listener, Shutdown::Both)?;
+    served.unwrap_or(Ok(())).map_err(io::Error::other)
+}
+
 /// Listens on the socket, replacing one left by a previous agent. Creates the directory if needed.
-async fn listen(directory: &Path) -> io::Result<BoxStream<'static, io::Result<DuplexStream>>> {
+async fn listen(directory: &Path) -> io::Result<UnixListener> {
     let path = directory.join(SOCKET_NAME);
     if UnixStream::connect(&path).await.is_ok() {
         return Err(io::Error::new(ErrorKind::AddrInUse, "the socket is in use by another kubelet"));
     }
     DirBuilder::new().recursive(true).mode(0o750).create(directory)?;
     remove_sockets(directory)?;
-    let listener = UnixListenerStream::new(UnixListener::bind(path)?);
-    Ok(listener.map(|accepted| accepted.map(with_valid_authority)).boxed())
+    UnixListener::bind(path)
 }
 
 /// Removes the sockets that a previous agent left in a directory, and then the directory if it is empty. Blocking.
@@ -108,4 +113,24 @@ fn with_valid_authority(client: UnixStream) -> DuplexStream {
         }
     });
     server
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::service::Routes;
+    use tonic::transport::Server;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn stopped_socket_is_removed_although_a_descriptor_is_still_open() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = root.path().join("device-plugins");
+        let listener = listen(&directory).await.unwrap();
+        let stop = CancellationToken::new();
+        stop.cancel();
+        serve_until_stopped(&listener, Server::builder().add_routes(Routes::default()), stop).await.unwrap();
+        clear(&directory).unwrap();
+        assert!(!directory.exists());
+    }
 }
