@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use xebec_control_plane::server::{Master, MembershipLoss, ServerConfig, ServerError, disaster};
+use xebec_control_plane::server::{Master, MembershipLoss, ServerConfig, ServerError, StartOptions, disaster};
 use xebec_proto::v1::{
     ClusterStatusRequest, ClusterStatusResponse, CreateTokenRequest, HashCheckRequest, RemoveMemberRequest, Role,
     SnapshotRequest, TransferLeaderRequest,
@@ -166,6 +166,27 @@ fn corrupt_wal(data_dir: &Path) {
     let written = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     bytes[written / 2 / 8 * 8..][..8].iter_mut().for_each(|byte| *byte ^= 4);
     std::fs::write(segment, bytes).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn api_host_that_is_removed_after_a_recovery_stays_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let kubeconfig_has_host = async |config, flag: Option<Option<&str>>| {
+        let mut options = StartOptions::default();
+        options.api_host = flag.map(|host| host.map(str::to_owned));
+        let master = Master::start_with(config, options).await.unwrap();
+        ready(&master).await;
+        let cluster_id = status(&master).await.cluster_id;
+        let is_saved = async || std::fs::read_to_string(dir.path().join("api.json")).ok()?.find(&cluster_id);
+        eventually("the setting is saved for this cluster", is_saved).await;
+        let kubeconfig = std::fs::read_to_string(master.admin_kubeconfig()).unwrap();
+        master.shutdown().await;
+        kubeconfig.contains("api.example")
+    };
+    assert!(kubeconfig_has_host(init_config(dir.path(), "m1"), Some(Some("api.example"))).await);
+    disaster::recover(dir.path()).await.unwrap();
+    assert!(!kubeconfig_has_host(restart_config(dir.path()), Some(None)).await);
+    assert!(!kubeconfig_has_host(restart_config(dir.path()), None).await);
 }
 
 /// One of three masters is recovered. The others join the recovered cluster automatically when they start.

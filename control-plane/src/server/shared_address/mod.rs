@@ -139,8 +139,10 @@ impl SharedAddressSync {
             self.store.read_barrier(deadline).await?;
             let (record, revision) = self.read();
             let wanted = record.clone().unwrap_or_else(|| self.current.borrow().clone()).with_flags(flags);
+            // After a recovery, `none` needs a record too, or the masters' files would bring the old value back.
+            let needs_record = record.is_none() && (flags.api_address.is_some() || flags.api_host.is_some());
             let known = record.unwrap_or_default();
-            if (&known.address, &known.host) == (&wanted.address, &wanted.host) {
+            if !needs_record && (&known.address, &known.host) == (&wanted.address, &wanted.host) {
                 self.flags = None;
                 break;
             }
