@@ -17,6 +17,8 @@ use xebec_kinds::Catalogue;
 use xebec_kinds::kinds::{API_SERVICE, ENDPOINT_SLICE};
 use xebec_model::meta::conditions;
 use xebec_model::{Reason, Status, Subresource};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_store::Leadership;
 
 use super::availability::Availability;
@@ -138,11 +140,15 @@ async fn poll_discovery(mut deps: WatcherDeps, name: String, remote: Arc<Remote>
     let cache = deps.registry.cache().clone();
     let mut endpoints = EndpointsWatch::of(&cache, &remote);
     let mut retry = INITIAL_BACKOFF;
+    let mut failures = FailureStreak::default();
     loop {
         let result = remote.refresh().await;
         let is_leader = deps.leadership.borrow_and_update().is_leader;
-        let is_written =
-            !is_leader || update_condition(&deps.registry, &name, &Availability::of(&result, &remote)).await;
+        let is_written = !is_leader
+            || update_condition(&deps.registry, &name, &Availability::of(&result, &remote), &mut failures).await;
+        if is_written {
+            failures.reset();
+        }
         let pause = if result.is_ok() && is_written { POLL_INTERVAL } else { retry };
         retry =
             if result.is_ok() { INITIAL_BACKOFF } else { xebec_backoff::next(INITIAL_BACKOFF, POLL_INTERVAL, retry) };
@@ -195,7 +201,12 @@ impl EndpointsWatch {
 }
 
 /// Writes the condition if it has changed. Returns false if the write must be retried.
-async fn update_condition(registry: &Registry, name: &str, availability: &Availability) -> bool {
+async fn update_condition(
+    registry: &Registry,
+    name: &str,
+    availability: &Availability,
+    failures: &mut FailureStreak,
+) -> bool {
     let Some(stored) = registry.cache().get(&API_SERVICE, None, name) else { return true };
     let mut object = stored.to_value();
     if object["status"].is_null() {
@@ -207,7 +218,7 @@ async fn update_condition(registry: &Registry, name: &str, availability: &Availa
     tracing::info!(name, condition = ?availability.condition(), "availability of aggregated API changed");
     match write_status(registry, name, object).await {
         Err(status) if status.reason != Reason::NotFound => {
-            tracing::debug!(name, %status, "failed to update APIService status");
+            log_retry!(failures, name, %status, "failed to update APIService status; check admission policies and webhooks");
             false
         }
         _ => true,

@@ -3,14 +3,13 @@
 
 use serde_json::{Value, json};
 use xebec_apiserver::registry::{Stored, Target};
-use xebec_controllers::EventType;
 use xebec_kinds::kinds::RESOURCE_CLAIM;
 use xebec_model::devices::{consumer, deallocation, finalizers};
 use xebec_model::value::{list, text};
 use xebec_model::{Reason, Status, Subresource};
 use xebec_scheduler::{ClaimKey, Grant};
 
-use super::{Binder, CONFLICT_RETRIES, FIELD_MANAGER, PodId, is_rejection};
+use super::{Binder, CONFLICT_RETRIES, FIELD_MANAGER, PodId};
 
 impl Binder {
     /// Reserves a pod's claims for it and writes their allocations. Stops at the first failure and returns the number
@@ -18,11 +17,7 @@ impl Binder {
     pub(in crate::controller_manager) async fn grant(&self, pod: &PodId, grants: &[Grant]) -> usize {
         for (written, grant) in grants.iter().enumerate() {
             let Err(status) = self.grant_one(pod, grant).await else { continue };
-            tracing::debug!(pod = %pod.object, claim = ?grant.claim, %status, "failed to update resource claim");
-            if is_rejection(&status) {
-                let message = format!("claim {} rejected: {}", grant.claim.1, status.message);
-                self.record_event(pod, EventType::Warning, "FailedScheduling", message);
-            }
+            self.report_failure(pod, &format!("claim {}", grant.claim.1), &status);
             return written;
         }
         grants.len()
@@ -45,16 +40,17 @@ impl Binder {
     }
 
     /// Deallocates a claim that only this pod uses, so that it can get other devices.
-    pub(in crate::controller_manager) async fn deallocate(&self, claim: &ClaimKey, pod: &str) {
+    pub(in crate::controller_manager) async fn deallocate(&self, claim: &ClaimKey, pod: &PodId) {
         let Ok(stored) = self.claim(claim) else { return };
         let value = stored.object.to_value();
-        let is_shared =
-            list(&value, "/status/reservedFor").iter().any(|consumer_ref| text(consumer_ref, "/uid") != Some(pod));
+        let is_shared = list(&value, "/status/reservedFor")
+            .iter()
+            .any(|consumer_ref| text(consumer_ref, "/uid") != Some(&*pod.uid));
         if is_shared || value.pointer("/status/allocation").is_none() {
             return;
         }
         if let Err(status) = self.patch_claim(claim, &stored, deallocation(&value)).await {
-            tracing::debug!(?claim, %status, "failed to deallocate resource claim");
+            self.report_failure(pod, &format!("deallocation of claim {}", claim.1), &status);
         }
     }
 

@@ -3,7 +3,7 @@
 
 mod devices;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::json;
@@ -21,6 +21,8 @@ use xebec_model::pod::DEFAULT_SCHEDULER;
 use xebec_model::storage::{BOUND_BY_CONTROLLER, SELECTED_NODE};
 use xebec_model::value::text;
 use xebec_model::{Object, Reason, Status, Subresource};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_scheduler::{Victim, VolumeChoice};
 
 use super::events::Recorder;
@@ -50,6 +52,8 @@ pub(super) struct Binder {
     recorder: Recorder,
     throttle: Throttle,
     stalled: StalledWrites,
+    /// Shared by all pods, so that a policy that rejects thousands does not flood the log.
+    rejections: Arc<Mutex<FailureStreak>>,
 }
 
 impl Binder {
@@ -60,6 +64,7 @@ impl Binder {
             recorder,
             throttle: Throttle::default(),
             stalled: StalledWrites::default(),
+            rejections: Arc::default(),
         }
     }
 
@@ -91,11 +96,7 @@ impl Binder {
                 true
             }
             Err(status) => {
-                tracing::debug!(pod = %pod.object, node, %status, "failed to bind pod");
-                if is_rejection(&status) {
-                    let message = format!("binding rejected: {}", status.message);
-                    self.record_event(pod, EventType::Warning, "FailedScheduling", message);
-                }
+                self.report_failure(pod, "binding", &status);
                 false
             }
         }
@@ -103,11 +104,11 @@ impl Binder {
 
     /// Writes the volume choices for the claims of a pod that will be bound to `node`. Returns whether all were
     /// written. The rest are chosen again.
-    pub(super) async fn write_volume_choices(&self, choices: &[VolumeChoice], node: &str) -> bool {
+    pub(super) async fn write_volume_choices(&self, pod: &PodId, choices: &[VolumeChoice], node: &str) -> bool {
         self.throttle.wait().await;
         for choice in choices {
             if let Err(status) = self.write_volume_choice(choice, node).await {
-                tracing::debug!(claim = ?choice.claim, node, %status, "failed to write volume choice for claim");
+                self.report_failure(pod, &format!("volume choice for claim {}", choice.claim.1), &status);
                 return false;
             }
         }
@@ -146,7 +147,7 @@ impl Binder {
     pub(super) async fn report_unschedulable(&self, pod: &PodId, message: String, nominated: Option<&str>) {
         self.throttle.wait().await;
         if let Err(status) = self.set_unschedulable(pod, &message, nominated).await {
-            tracing::debug!(pod = %pod.object, %status, "failed to update status of unschedulable pod");
+            self.report_failure(pod, "status update", &status);
         }
         self.record_event(pod, EventType::Warning, "FailedScheduling", message);
     }
@@ -185,19 +186,19 @@ impl Binder {
 
     /// Deletes a victim gracefully to make room for a higher-priority pod. Returns whether it is terminating or already
     /// gone.
-    pub(super) async fn preempt(&self, victim: &Victim, for_pod: &str, node: &str) -> bool {
+    pub(super) async fn preempt(&self, victim: &Victim, for_pod: &PodId, node: &str) -> bool {
         self.throttle.wait().await;
         let target = Target::new(&POD, Some(&victim.namespace), &victim.name);
         match self.disrupt(victim, &target).await {
             Ok(()) => {}
             Err(status) if is_gone(&status) => return true,
             Err(status) => {
-                tracing::debug!(pod = %victim.name, namespace = %victim.namespace, %status, "failed to preempt pod");
+                self.report_failure(for_pod, &format!("preemption on node {node}"), &status);
                 return false;
             }
         }
         let object = ObjectRef::new(Resource::PODS, &victim.namespace, &victim.name);
-        let message = format!("Preempted by pod {for_pod} on node {node}");
+        let message = format!("Preempted by pod {} on node {node}", for_pod.uid);
         self.record_event(&PodId { object, uid: victim.uid.clone() }, EventType::Normal, "Preempted", message);
         true
     }
@@ -233,6 +234,17 @@ impl Binder {
 
     fn context(&self) -> RequestContext {
         RequestContext::new(self.user.clone(), Instant::now() + WRITE_TIMEOUT).with_stall_counter(&self.stalled)
+    }
+
+    /// Reports a failed write on the pod that waits for it.
+    fn report_failure(&self, pod: &PodId, write: &str, status: &Status) {
+        if !is_rejection(status) {
+            return tracing::debug!(pod = %pod.object, write, %status, "a write of the scheduler failed");
+        }
+        self.record_event(pod, EventType::Warning, "FailedScheduling", format!("{write} rejected: {}", status.message));
+        let mut rejections = self.rejections.lock().unwrap_or_else(PoisonError::into_inner);
+        log_retry!(rejections, pod = %pod.object, write, %status,
+            "cannot schedule a pod; check the admission policies and webhooks that apply to this write");
     }
 
     fn record_event(&self, pod: &PodId, kind: EventType, reason: &'static str, message: String) {

@@ -79,8 +79,9 @@ impl Scheduling {
             return;
         }
         let (binder, uid) = (self.binder.clone(), uid.clone());
+        let pod = self.pods[&uid].id.clone();
         tasks.spawn(async move {
-            let chosen = AssertUnwindSafe(binder.write_volume_choices(&choices, &node)).catch_unwind().await;
+            let chosen = AssertUnwindSafe(binder.write_volume_choices(&pod, &choices, &node)).catch_unwind().await;
             match chosen.unwrap_or(false) {
                 true => TaskResult::Written,
                 false => TaskResult::Bound { uid, bound: false, unwritten: Vec::new() },
@@ -111,9 +112,9 @@ impl Scheduling {
             return;
         }
         for claim in self.claims.unshared(uid, &self.pods[uid].claims) {
-            let (binder, uid) = (self.binder.clone(), uid.clone());
+            let (binder, pod) = (self.binder.clone(), self.pods[uid].id.clone());
             tasks.spawn(async move {
-                binder.deallocate(&claim, &uid).await;
+                binder.deallocate(&claim, &pod).await;
                 TaskResult::Written
             });
         }

@@ -444,7 +444,7 @@ impl Scheduling {
 
     /// Starts preempting a victim.
     fn preempt(&self, victim: Victim, for_pod: &Arc<str>, node: &Arc<str>, tasks: &mut JoinSet<TaskResult>) {
-        let (binder, for_pod, node) = (self.binder.clone(), for_pod.clone(), node.clone());
+        let (binder, for_pod, node) = (self.binder.clone(), self.pods[for_pod].id.clone(), node.clone());
         tasks.spawn(async move {
             let succeeded = AssertUnwindSafe(binder.preempt(&victim, &for_pod, &node)).catch_unwind().await;
             TaskResult::Preempted { uid: victim.uid, succeeded: succeeded.unwrap_or(false) }

@@ -68,6 +68,18 @@ async fn local_path_volume_is_provisioned_on_the_node_of_its_pod() {
 }
 
 #[tokio::test]
+async fn rejected_volume_choice_is_reported_in_an_event() {
+    let master = Master::start(&["n1"]).await;
+    let class = json!({"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"});
+    master.fixture.create(&target("storageclasses", None, "late"), class).await.unwrap();
+    super::scheduling::deny(&master, "UPDATE", "persistentvolumeclaims").await;
+    claim(&master, "data", json!({"storageClassName": "late"})).await;
+    pod(&master, "web", "data").await;
+    master.lead(1);
+    super::scheduling::wait_for_warning(&master, "web", "volume choice for claim data rejected: ").await;
+}
+
+#[tokio::test]
 async fn pod_waits_for_its_claim_and_reports_why() {
     let master = Master::start(&["n1", "n2"]).await;
     master.lead(1);

@@ -48,6 +48,33 @@ async fn preemptor_is_bound_once_its_victim_is_gone() {
     master.wait_until("a Preempted event is recorded", has_event).await;
 }
 
+pub(super) async fn wait_for_warning(master: &Master, pod: &str, prefix: &str) {
+    let is_expected = |event: &Value| {
+        let message = event["message"].as_str().unwrap_or_default();
+        event["type"] == "Warning" && event["involvedObject"]["name"] == pod && message.starts_with(prefix)
+    };
+    master.wait_until(prefix, |m| m.objects("events").iter().any(is_expected)).await;
+}
+
+/// Creates the policy `keep` and its binding, which deny an operation on a core resource.
+pub(super) async fn deny(master: &Master, operation: &str, resource: &str) {
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": [operation], "resources": [resource]});
+    let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]});
+    let named = |plural: &str| target(plural, None, "keep");
+    master.fixture.create(&named("validatingadmissionpolicies"), json!({ "spec": policy })).await.unwrap();
+    let binding = json!({"spec": {"policyName": "keep", "validationActions": ["Deny"]}});
+    master.fixture.create(&named("validatingadmissionpolicybindings"), binding).await.unwrap();
+}
+
+#[tokio::test]
+async fn rejected_status_update_is_reported_in_an_event() {
+    let master = Master::start(&["n1"]).await;
+    deny(&master, "UPDATE", "pods/status").await;
+    master.lead(1);
+    master.run_pod("large", "100", json!({})).await;
+    wait_for_warning(&master, "large", "status update rejected: ").await;
+}
+
 #[tokio::test]
 async fn denied_deletion_of_a_victim_is_retried() {
     let master = Master::start(&["n1"]).await;
@@ -56,18 +83,13 @@ async fn denied_deletion_of_a_victim_is_retried() {
     master.fixture.create(&target("priorityclasses", None, "high"), json!({"value": 1000})).await.unwrap();
     master.run_pod("low", "1500m", json!({})).await;
     master.wait_until("the low-priority pod is bound", |m| m.bound() == 1).await;
-    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["pods"]});
-    let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]});
-    let named = |plural: &str| target(plural, None, "keep");
-    master.fixture.create(&named("validatingadmissionpolicies"), json!({ "spec": policy })).await.unwrap();
-    let binding = json!({"spec": {"policyName": "keep", "validationActions": ["Deny"]}});
-    master.fixture.create(&named("validatingadmissionpolicybindings"), binding).await.unwrap();
+    deny(&master, "DELETE", "pods").await;
     master.run_pod("high", "1500m", json!({"priorityClassName": "high"})).await;
     let is_victim = |m: &Master| xebec_model::meta::conditions::is_true(&m.pod("low"), "DisruptionTarget");
     master.wait_until("the victim has the DisruptionTarget condition", is_victim).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    wait_for_warning(&master, "high", "preemption on node n1 rejected: ").await;
     assert!(master.pod("low")["metadata"]["deletionTimestamp"].is_null());
-    let binding = named("validatingadmissionpolicybindings");
+    let binding = target("validatingadmissionpolicybindings", None, "keep");
     master.fixture.registry.delete(&cx(), &binding, &DeleteOptions::default()).await.unwrap();
     master.wait_until("the victim is terminating", |m| m.pod("low")["metadata"]["deletionTimestamp"].is_string()).await;
 }

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tonic::{Code, Request, Status};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::v1::RemoveMemberRequest;
 
 use super::identity::save_phase;
@@ -51,6 +53,7 @@ pub(in crate::server) async fn leave(data_dir: &Path, path: PathBuf, reason: Str
 async fn wait_until_removed(id: u64, others: &[String], client: &MasterClient) -> Result<(), Status> {
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     let mut addresses = others.iter().cycle();
+    let mut failures = FailureStreak::default();
     loop {
         let address = addresses.next().ok_or_else(|| Status::unavailable("no other master is known"))?;
         match request_removal(id, address, client).await {
@@ -59,7 +62,12 @@ async fn wait_until_removed(id: u64, others: &[String], client: &MasterClient) -
             Err(status) if status.code() == Code::NotFound => return Ok(()),
             Err(status) if Instant::now() > deadline => return Err(status),
             Err(status) => {
-                tracing::info!(master = address, reason = status.message(), "member not removed yet; retrying")
+                log_retry!(
+                    failures,
+                    master = address,
+                    reason = status.message(),
+                    "cannot rebuild this master yet; the other masters must be reachable and have a quorum"
+                );
             }
         }
         tokio::time::sleep(RETRY_DELAY).await;

@@ -38,6 +38,8 @@ use xebec_node_client::AnonymousDialer;
 use xebec_node_host::shares::RecentConnections;
 use xebec_proto::causes::chain;
 use xebec_proto::connection_limit::{ConnectionLimiter, FirstRequest};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::tls::{ClientIdentity, TlsError, provider};
 
 use crate::config::AgentConfig;
@@ -114,11 +116,12 @@ impl KubeletPort {
     async fn serve_connections(self, handlers: Handlers) {
         let (mut connections, mut recent) =
             (ConnectionLimiter::with_limit(MAX_CONNECTIONS), RecentConnections::default());
+        let mut failures = FailureStreak::default();
         loop {
-            let (stream, caller) = match self.listener.accept().await {
+            let (stream, caller) = match self.listener.accept().await.inspect(|_| failures.reset()) {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::debug!(%error, "cannot accept a connection");
+                    log_retry!(failures, %error, "the kubelet API cannot accept connections; check the open file limit");
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }

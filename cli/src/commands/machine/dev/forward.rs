@@ -12,6 +12,8 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 
 use super::ports::{Port, Protocol};
 
@@ -63,10 +65,11 @@ async fn listen(address: IpAddr, port: Port) -> io::Result<TcpListener> {
 
 async fn accept(listener: TcpListener, to: SocketAddr, slots: Arc<Semaphore>, admits: impl Fn(IpAddr) -> bool) {
     let mut connections = JoinSet::new();
+    let mut failures = FailureStreak::default();
     loop {
         while connections.try_join_next().is_some() {}
         let slot = slots.clone().acquire_owned().await;
-        match listener.accept().await {
+        match listener.accept().await.inspect(|_| failures.reset()) {
             Ok((_, from)) if !admits(from.ip()) => {}
             Ok((client, _)) => {
                 connections.spawn(async move {
@@ -75,7 +78,7 @@ async fn accept(listener: TcpListener, to: SocketAddr, slots: Arc<Semaphore>, ad
                 });
             }
             Err(error) => {
-                tracing::debug!(%error, "failed to accept a connection on a published port");
+                log_retry!(failures, %error, "a published port cannot accept connections; check the open file limit");
                 sleep(ERROR_BACKOFF).await;
             }
         }

@@ -9,6 +9,8 @@ use anyhow::Result;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_stream::StreamExt;
+use xebec_proto::log_retry;
+use xebec_proto::retries::FailureStreak;
 use xebec_proto::v1::Representation;
 
 use super::forward::forward;
@@ -24,15 +26,21 @@ const ERROR_BACKOFF: Duration = Duration::from_secs(2);
 /// Runs for as long as the future is polled.
 pub(super) async fn run(connection: &Connection, node: IpAddr, screen: &Screen) -> Infallible {
     let mut open = OpenPorts { ports: BTreeMap::new(), screen: screen.clone() };
+    let mut failures = FailureStreak::default();
     loop {
-        if let Err(error) = follow(connection, node, &mut open).await {
-            tracing::debug!(error = format!("{error:#}"), "failed to watch published ports; retrying");
+        if let Err(error) = follow(connection, node, &mut open, &mut failures).await {
+            log_retry!(failures, error = format!("{error:#}"), "cannot publish new ports; see `xebec cluster status`");
         }
         sleep(ERROR_BACKOFF).await;
     }
 }
 
-async fn follow(connection: &Connection, node: IpAddr, open: &mut OpenPorts) -> Result<()> {
+async fn follow(
+    connection: &Connection,
+    node: IpAddr,
+    open: &mut OpenPorts,
+    failures: &mut FailureStreak,
+) -> Result<()> {
     let session = Session::open(connection).await?;
     let kinds = Kinds::fetch(&session).await?;
     let filter = Filter { all_namespaces: true, ..Filter::default() };
@@ -43,6 +51,7 @@ async fn follow(connection: &Connection, node: IpAddr, open: &mut OpenPorts) -> 
         open.follow(published(&service_list.items, &pod_list.items, node)).await;
         let mut service_events = session.watch(&services, service_list.revision).await?;
         let mut pod_events = session.watch(&pods, pod_list.revision).await?;
+        failures.reset();
         // Any event, including the end of a watch, triggers a new list.
         tokio::select! {
             _ = service_events.next() => {}
