@@ -525,6 +525,11 @@ async fn custom_resources_named_like_core_kinds_are_not_sent_to_nodes() {
     let next = loop {
         match agent.next().await.expect("the session stays open") {
             Down::MastersChanged(_) => {}
+            // A batch that was pending during the sync repeats the node when it is due.
+            Down::NetworkChange(NetworkChange { change: change @ Some(Change::Node(_)), .. }) => {
+                let repeated = Down::NetworkChange(NetworkChange { generation: 0, change });
+                assert!(before.contains(&repeated), "{repeated:?}");
+            }
             next => break next,
         }
     };
