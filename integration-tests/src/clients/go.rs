@@ -1,6 +1,6 @@
 //! Builds the Go test clients. There is one Go module for each release of the Kubernetes libraries.
 //!
-//! All binaries of a release share one module and the same build flags, so that Go compiles their common dependencies
+//! All clients of a release share one module and the same build flags, so that Go compiles their common dependencies
 //! once.
 
 use std::path::{Path, PathBuf};
@@ -30,14 +30,20 @@ pub(super) fn build(bin: &Path) -> Result<()> {
     if !packaged::helm(&bin.join("helm"))? {
         packages.push("helm.sh/helm/v3/cmd/helm");
     }
-    compile(&compiler()?, &module(), RELEASE, bin, &packages)
+    compile_quickly(&module(), RELEASE, bin, &packages)
 }
 
 pub(super) fn build_older_kubectl((name, release): KubectlRelease, bin: &Path) -> Result<()> {
     if packaged::kubectl(release, &bin.join(name))? {
         return Ok(());
     }
-    compile(&compiler()?, &sources().join(name), release, &bin.join(name), &["."])
+    compile_quickly(&sources().join(name), release, &bin.join(name), &["."])
+}
+
+/// Builds without inlining, which saves a third of the time. Not for programs whose speed is measured.
+fn compile_quickly(module: &Path, release: &str, output: &Path, packages: &[&str]) -> Result<()> {
+    let mut command = command(&compiler()?, module, &["build", "-gcflags=all=-l -dwarf=false"], release, output);
+    super::run_build_step(command.env("GOGC", "400").args(packages))
 }
 
 fn sources() -> PathBuf {
