@@ -120,6 +120,23 @@ fn sources() -> String {
     )
 }
 
+/// Returns the chain that masquerades connections to Services and pods. Those that other programs have translated do
+/// not reach it. Ours are recognized by their addresses as well as by their mark, which other programs may overwrite.
+fn translated(cluster: IpNetwork) -> String {
+    let external_mark = MARK_BASE + EXTERNAL_MARK_OFFSET;
+    format!(
+        r#"	chain translated {{
+		ip saddr . ip daddr @hairpin masquerade
+		ip saddr 127.0.0.0/8 oifname != "lo" masquerade
+		meta mark & 0xffff0000 == {external_mark:#010x} return
+		ip daddr . meta l4proto . th dport @host-endpoints return
+		ip saddr != {cluster} oifname != "lo" masquerade
+		ip daddr != {cluster} oifname != "lo" masquerade
+	}}
+"#
+    )
+}
+
 /// Returns the script that replaces the table with one without Services. If the elements follow in the same
 /// transaction, the empty table is never visible.
 ///
@@ -136,7 +153,9 @@ fn sources() -> String {
 /// Packets with a loopback source or destination that arrive on another interface are dropped before anything else.
 /// Traffic from loopback to a pod is masqueraded, because the pod could not reply to that address.
 pub fn base(networks: &Networks) -> String {
-    let (Networks { cluster, services }, external_mark) = (networks, MARK_BASE + EXTERNAL_MARK_OFFSET);
+    let Networks { cluster, services } = networks;
+    let mark_prefix = MARK_BASE & 0xff00_0000;
+    let translated = translated(*cluster);
     let (affinity, sources, services) = (affinity(Family::of(cluster.ip())), sources(), any_of(services));
     format!(
         r#"table ip {TABLE}
@@ -170,13 +189,12 @@ table ip {TABLE} {{
 		type nat hook output priority -100; policy accept;
 		jump dispatch
 	}}
-	chain postrouting {{
+{translated}	chain postrouting {{
 		type nat hook postrouting priority 100; policy accept;
-		ct status dnat ip saddr . ip daddr @hairpin masquerade
-		ct status dnat ip saddr 127.0.0.0/8 oifname != "lo" masquerade
-		ct status dnat meta mark & 0xffff0000 == {external_mark:#010x} return
-		ct status dnat ip daddr . meta l4proto . th dport @host-endpoints return
-		ct status dnat ip saddr != {cluster} oifname != "lo" masquerade
+		ct status dnat ip daddr {cluster} goto translated
+		ct status dnat ip daddr . meta l4proto . th dport @host-endpoints goto translated
+		ct status dnat meta mark & 0xff000000 == {mark_prefix:#010x} goto translated
+		ct status dnat ct original ip daddr {services} goto translated
 		ip saddr {cluster} ip daddr != {cluster} oifname != "lo" masquerade
 	}}
 	chain unserved-forward {{
