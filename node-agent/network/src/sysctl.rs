@@ -30,6 +30,19 @@ pub(crate) fn forward_packets() -> ChangedSettings {
     set("ipv4/ip_forward", "1")
 }
 
+/// Forwards what arrives on one of the host's own devices. Network managers reset this independently of the global
+/// setting. For IPv6 it only decides whether the device answers for load balancer addresses.
+pub(crate) fn forward_on_uplink(device: &str, family: Family) -> ChangedSettings {
+    let setting = |name: &str| format!("{}/conf/{device}/{name}", family.name().to_lowercase());
+    if number(&setting("forwarding")) != Some(0) {
+        return Ok(Vec::new());
+    }
+    if number(&setting("accept_ra")) == Some(1) {
+        set(&setting("accept_ra"), "2")?;
+    }
+    set(&setting("forwarding"), "1")
+}
+
 /// Makes traffic between pods on one bridge pass the node's rules too. Without the `br_netfilter` module the settings
 /// do not exist, and are skipped.
 pub(crate) fn filter_bridged() -> ChangedSettings {

@@ -11,7 +11,7 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use netlink_packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage};
-use netlink_packet_route::route::RouteMessage;
+use netlink_packet_route::route::{RouteAttribute, RouteMessage};
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{
     AddressFamily as SocketFamily, LinkAddr, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn6, sendto,
@@ -61,6 +61,7 @@ pub(crate) async fn reconcile(
         let Some(device) = netlink.device_at(entry.device).await? else { continue };
         let AnnouncedAddress { address, .. } = *entry;
         changed.extend(sysctl::enable_immediate_proxying(&device.name, Family::of(address))?);
+        changed.extend(sysctl::forward_on_uplink(&device.name, Family::of(address))?);
         if present.contains(entry) {
             continue;
         }
@@ -84,7 +85,8 @@ pub(crate) async fn observe(netlink: &Netlink) -> Result<BTreeSet<AnnouncedAddre
     let overlay_host_route = |route: &RouteMessage| {
         let to = destination(route)?;
         let is_host_route = route.header.destination_prefix_length == host_prefix_len(to) && in_main_table(route);
-        (is_host_route && output_device(route) == Some(overlay.index)).then_some(to)
+        let has_gateway = route.attributes.iter().any(|attribute| matches!(attribute, RouteAttribute::Gateway(_)));
+        (is_host_route && !has_gateway && output_device(route) == Some(overlay.index)).then_some(to)
     };
     let entries: BTreeSet<AnnouncedAddress> = proxies.iter().filter_map(parse_proxy_entry).collect();
     let mut managed = BTreeSet::new();

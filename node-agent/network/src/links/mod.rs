@@ -19,6 +19,7 @@ use ipnetwork::{IpNetwork, Ipv4Network};
 use nix::sys::socket::SockProtocol;
 use overlay::{AddressPresence, Overlay};
 use pod_devices::{PodDevices, RepairContext};
+use xebec_model::networking::family::Family;
 use xebec_node_client::Uplink;
 use xebec_node_plan::network::addresses::{Addresses, NodeV6};
 use xebec_node_plan::network::dns::{LISTEN, LISTEN_V6};
@@ -30,6 +31,7 @@ use xebec_node_plan::network::service::Endpoint;
 
 use super::{NetworkError, sysctl};
 use crate::config::NetworkScope;
+use crate::netlink::Device;
 use crate::netlink::notifications::Subscription;
 use crate::netlink::snapshot::Snapshot;
 use crate::netlink::wire::{after_header, attribute, bytes_at, text};
@@ -159,7 +161,7 @@ impl Links {
             RepairContext { pod_devices: &pod_devices, shared: &shared, snapshot: &snapshot, subnet_v6, is_programmed };
         let pods_result = pods.repair(&context, &devices).await;
         drop(pods);
-        let node_result = self.repair_node(&snapshot).await;
+        let node_result = self.repair_node(&snapshot, &devices).await;
         if let Some(desired) = self.programmed.clone() {
             self.reconcile(&snapshot, &desired, true).await?;
         }
@@ -180,13 +182,16 @@ impl Links {
     }
 
     /// Repairs the settings that do not depend on the masters.
-    async fn repair_node(&self, snapshot: &Snapshot) -> Result<(), NetworkError> {
+    async fn repair_node(&self, snapshot: &Snapshot, devices: &[Device]) -> Result<(), NetworkError> {
         let NetworkState { warnings, config, pod_addresses, .. } = &*self.shared;
         // If these cannot be set, the agent has already logged that at startup.
         let conntrack = [sysctl::set_conntrack_timeouts(), sysctl::enlarge_conntrack_table()];
         warnings.restored(conntrack.into_iter().flatten().flatten());
         warnings.restored(self.ensure_dns_address(snapshot, LISTEN).await?);
         warnings.restored(sysctl::forward_packets()?);
+        for device in devices.iter().filter(|device| snapshot.is_uplink(device.index, config.node.first)) {
+            warnings.restored(sysctl::forward_on_uplink(&device.name, Family::V4)?);
+        }
         if config.makes == NetworkScope::Rules && !pod_addresses.subscribe().borrow().pods.is_empty() {
             warnings.restored(sysctl::filter_bridged()?);
         }

@@ -227,7 +227,7 @@ async fn remove(netlink: &Netlink, index: u32, entry: OverlayEntry) -> Result<()
     }
 }
 
-/// Reads the overlay's current entries. IPv6 state is not queried in IPv4-only clusters.
+/// Reads the agent's current entries. IPv6 state is not queried in IPv4-only clusters.
 async fn observe(
     netlink: &Netlink,
     index: u32,
@@ -252,21 +252,24 @@ async fn observe(
         let entry = observed_route(index, message)?;
         // A route with a different source counts as missing, and is replaced. With IPv6, a route whose source address
         // was removed remains without a source.
-        (!desired.contains(&entry) || source(message) == overlay.source_of(entry)).then_some(entry)
+        let is_obsolete = !desired.contains(&entry) && matches!(entry, OverlayEntry::Route { .. });
+        (is_obsolete || source(message) == overlay.source_of(entry)).then_some(entry)
     };
     let routes = routes.iter().filter_map(route);
-    Ok(forwarding.chain(neighbours).chain(routes).collect())
+    let pods_v6 = overlay.v6.map(|v6| v6.ranges.pods);
+    let is_ours = |entry: &OverlayEntry| desired.contains(entry) || entry.has_agent_form(pods_v6);
+    Ok(forwarding.chain(neighbours).chain(routes).filter(is_ours).collect())
 }
 
-/// Parses a route on the overlay device. Skips routes that the kernel created, and host routes, which belong to load
+/// Parses a route on the overlay device. Skips routes of other protocols, and host routes, which belong to load
 /// balancer addresses.
 fn observed_route(index: u32, message: &RouteMessage) -> Option<OverlayEntry> {
     let via = message.attributes.iter().find_map(|attribute| match attribute {
         RouteAttribute::Gateway(address) => ip(address),
         _ => None,
     });
-    let is_kernel_route = message.header.protocol == RouteProtocol::Kernel;
-    let is_managed = output_device(message) == Some(index) && in_main_table(message) && !is_kernel_route;
+    let is_static = message.header.protocol == RouteProtocol::Static;
+    let is_managed = output_device(message) == Some(index) && in_main_table(message) && is_static;
     let (network, prefix) = (destination(message)?, message.header.destination_prefix_length);
     match via {
         Some(via) => is_managed.then_some(OverlayEntry::Route { network, prefix, via }),

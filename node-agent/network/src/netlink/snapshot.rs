@@ -24,6 +24,8 @@ pub(crate) struct Snapshot {
     addresses: BTreeSet<(IpAddr, u32)>,
     host_routes: BTreeSet<HostRoute>,
     unreachable: BTreeSet<(IpAddr, u8)>,
+    /// The devices of the IPv4 default routes.
+    default_devices: BTreeSet<u32>,
     /// Only permanent entries.
     neighbours: BTreeSet<(u32, IpAddr, [u8; 6])>,
 }
@@ -48,6 +50,8 @@ impl Snapshot {
         for route in netlink.routes(family).await?.iter().filter(|route| in_main_table(route)) {
             if route.header.kind == RouteType::Unreachable {
                 self.unreachable.extend(destination(route).map(|to| (to, route.header.destination_prefix_length)));
+            } else if family == Family::V4 && route.header.destination_prefix_length == 0 {
+                self.default_devices.extend(output_device(route));
             } else {
                 self.host_routes.extend(host_route(route));
             }
@@ -63,6 +67,11 @@ impl Snapshot {
     /// Whether the machine can send from this address. All loopback addresses count.
     pub(crate) fn is_local(&self, address: IpAddr) -> bool {
         address.is_loopback() || self.addresses.iter().any(|(local, _)| *local == address)
+    }
+
+    /// Whether replies to pods and clients of node ports arrive on this device.
+    pub(crate) fn is_uplink(&self, index: u32, node_address: IpAddr) -> bool {
+        self.default_devices.contains(&index) || self.addresses.contains(&(node_address, index))
     }
 
     /// Whether this host route exists.

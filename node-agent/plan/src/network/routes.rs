@@ -38,6 +38,7 @@ pub const HOST_DEVICE_PREFIX: &str = "xv";
 /// prefix.
 pub const POD_DEVICE_GROUP: u32 = 7862;
 
+const OVERLAY_MAC_PREFIX: [u8; 2] = [0x0e, 0x78];
 /// The number of hexadecimal digits after the prefix. An interface name has at most 15 characters.
 const HOST_DEVICE_DIGITS: usize = 12;
 
@@ -64,7 +65,7 @@ pub fn overlay_address(subnet: Ipv4Network) -> Ipv4Addr {
 
 /// Returns the MAC of a node's overlay device.
 pub fn overlay_mac(subnet: Ipv4Network) -> [u8; 6] {
-    mac([0x0e, 0x78], overlay_address(subnet))
+    mac(OVERLAY_MAC_PREFIX, overlay_address(subnet))
 }
 
 fn mac(prefix: [u8; 2], address: Ipv4Addr) -> [u8; 6] {
@@ -106,6 +107,24 @@ pub enum OverlayEntry {
     /// A placeholder route for the Service CIDR. The kernel looks up a destination before DNAT, which would fail on a
     /// node without a default route.
     Services { network: IpAddr, prefix: u8 },
+}
+
+impl OverlayEntry {
+    /// Whether the agent creates entries of this form. Others belong to the administrator, for example the route to
+    /// the clients of a VPN pod on another node. `pods_v6` is the cluster's IPv6 pod CIDR.
+    pub fn has_agent_form(&self, pods_v6: Option<Ipv6Network>) -> bool {
+        let is_in_cluster = |address: Ipv6Addr| pods_v6.is_some_and(|pods| pods.contains(address));
+        match *self {
+            OverlayEntry::Forwarding { mac, .. } => mac.starts_with(&OVERLAY_MAC_PREFIX),
+            OverlayEntry::Neighbour { address: IpAddr::V4(address), mac: found } => {
+                found == mac(OVERLAY_MAC_PREFIX, address)
+            }
+            OverlayEntry::Neighbour { address: IpAddr::V6(address), .. } => is_in_cluster(address),
+            OverlayEntry::Route { network: IpAddr::V6(network), .. } => is_in_cluster(network),
+            OverlayEntry::Route { network, via, .. } => network == via,
+            OverlayEntry::Services { .. } => true,
+        }
+    }
 }
 
 /// A change to the kernel's tables.
