@@ -12,7 +12,7 @@ use xebec_integration_tests::command;
 /// A package name and its purpose.
 type Package = (&'static str, &'static str);
 
-const PACKAGES: [Package; 15] = [
+const PACKAGES: [Package; 16] = [
     ("build-essential", "links Rust binaries and compiles the C code of the cryptography library"),
     ("busybox-static", "provides the image of test client pods"),
     ("ca-certificates", "verifies TLS when fetching crates"),
@@ -22,6 +22,7 @@ const PACKAGES: [Package; 15] = [
     ("e2fsprogs", "creates the file systems for power loss tests"),
     ("faketime", "simulates clock jumps"),
     ("iproute2", "creates test hosts as network namespaces"),
+    ("iptables", "loads the host firewalls that pod traffic must pass"),
     ("nftables", "routes Service traffic to pods"),
     ("openssl", "creates the certificate signing requests submitted with kubectl"),
     ("python3-venv", "isolates the Python client from the system's Python"),

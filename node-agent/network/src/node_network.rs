@@ -82,7 +82,7 @@ impl Network {
         });
         shared.add_local_address(LISTEN).await?;
         let pod_devices = Arc::<PodDevices>::default();
-        let mut programmer = Programmer::new(shared.clone(), pod_devices.clone(), Box::new(NftCommand), uplink).await?;
+        let mut programmer = Programmer::new(shared.clone(), pod_devices.clone(), Box::new(NftCommand), uplink)?;
         programmer.prepare().await?;
         // These sysctls exist only once a rule uses connection tracking.
         for error in

@@ -16,7 +16,8 @@ use xebec_node_plan::node::uninstall::{Device, NetworkRemoval, NetworkState, net
 use super::netlink::{self, Netlink, destination, in_main_table, unreachable_route};
 use super::{NetworkError, sysctl};
 use crate::links::announce;
-use crate::nftables::firewall::list;
+use crate::nftables::firewall::{in_kernel, list};
+use crate::nftables::foreign_rules;
 use crate::nftables::ruleset::load;
 
 const LOOPBACK: &str = "lo";
@@ -42,9 +43,9 @@ async fn observe(netlink: &Netlink) -> Result<NetworkState, NetworkError> {
     let tables = list_if_installed(&["-j", "list", "tables"]).await?;
     let mut chains = Vec::<(FilterChain, Value)>::new();
     for chain in all_chains(&list_if_installed(&["-j", "list", "chains"]).await?) {
-        let table = list_if_installed(&["-j", "-a", "list", "table", &chain.family, &chain.table]).await?;
+        let table = in_kernel(&chain, foreign_rules::read).await?;
         for entry in traversed(&chain, &table) {
-            // Two chains may jump to the same one. Compare only the chain, since its counters keep changing.
+            // Two chains may jump to the same one.
             if !chains.iter().any(|(known, _)| *known == entry.0) {
                 chains.push(entry);
             }

@@ -12,8 +12,7 @@ use tokio::net::UnixDatagram;
 
 use super::wire::frames;
 
-/// Bytes that the kernel queues before it drops notifications: enough for a block list of 100,000 addresses in one
-/// transaction. Only what is queued uses memory.
+/// Bytes that the kernel queues before it drops notifications. Only what is queued uses memory.
 const QUEUE_BYTES: usize = 16 << 20;
 /// Notifications are at most a few pages long.
 const MAX_DATAGRAM_SIZE: usize = 32 << 10;

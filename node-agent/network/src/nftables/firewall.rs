@@ -3,6 +3,7 @@
 //! Firewalls can be loaded, reloaded or started after the agent, so their rules are checked on every change and
 //! periodically. The rules to add are decided in `xebec_node_plan::network::firewall`.
 
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,17 +11,26 @@ use ipnetwork::IpNetwork;
 use serde_json::Value;
 use tokio::process::Command;
 use xebec_node_plan::network::firewall::{
-    Traffic, accept_script, blocked_traffic_warning, chains, mentions_nodes, mentions_source, traversed,
+    FilterChain, Traffic, accept_script, blocked_traffic_warning, chains, inline_drop_chains, iptables, mentions_nodes,
+    mentions_source, missing_rule, traversed,
 };
 use xebec_node_plan::network::routes::OVERLAY_PORT;
 
+use super::foreign_rules;
 use super::generation::generation;
 use super::ruleset::{load, nft_output};
 use crate::NetworkError;
+use crate::netlink::raw_socket::blocking;
 use crate::state::NetworkState;
 
 /// Interval between checks without a notification; iptables-legacy sends none.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of changes for one base chain in a check. The next check continues.
+const MAX_CHANGES: usize = 100;
+/// A change fails if the firewall is being reloaded, so it is retried before it is reported.
+const MAX_RETRIES: usize = 2;
+const WAS_OPEN: &str = "repaired the iptables rule with the comment \"xebec: node\", which had lost its match and accepted \
+                        all packets; remove that line from your saved rules, such as /etc/iptables/rules.v4 and rules.v6";
 /// For IPv4 and IPv6: the file that lists the iptables-legacy tables, which nft cannot see, and the command that can.
 const LEGACY: [(&str, &str); 2] =
     [("/proc/net/ip_tables_names", "iptables-legacy"), ("/proc/net/ip6_tables_names", "ip6tables-legacy")];
@@ -88,25 +98,87 @@ async fn allow_traffic(
     traffic: Traffic,
     inserted: &mut Vec<String>,
 ) -> Result<(), NetworkError> {
+    let mut failures = 0;
     for first in chains(&list(&["-j", "list", "chains"]).await?, traffic) {
-        let table = list(&["-j", "-a", "list", "table", &first.family, &first.table]).await?;
-        for (chain, rules) in traversed(&first, &table) {
-            let Some(script) = accept_script(&chain, &rules, traffic) else { continue };
-            let loaded = load(&script).await;
-            if loaded.is_err() && has_rules_for(shared, &table, traffic).await {
-                continue;
+        for _ in 0..MAX_CHANGES {
+            match change_one_chain(shared, &first, traffic, inserted).await {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(_) if failures < MAX_RETRIES => failures += 1,
+                Err(_) if has_rules_for(shared, &list_table(&first).await?, traffic).await => break,
+                Err(error) => return Err(error),
             }
-            loaded?;
-            inserted.push(format!("rules for pods in chain {} of table {}", chain.name, chain.table));
-            tracing::info!(
-                table = chain.table,
-                chain = chain.name,
-                pods = %traffic.pods(),
-                "added rules to a host firewall to accept pod traffic"
-            );
         }
     }
     Ok(())
+}
+
+/// Makes the next change that `first` or a chain behind it needs. Returns whether the rules must be read again.
+async fn change_one_chain(
+    shared: &NetworkState,
+    first: &FilterChain,
+    traffic: Traffic,
+    inserted: &mut Vec<String>,
+) -> Result<bool, NetworkError> {
+    let (generation, mut table) = in_kernel(first, |chain| Ok((generation()?, foreign_rules::read(chain)?))).await?;
+    let uses_extension = matches!(traffic, Traffic::Node(_)) && iptables::manages(first, &table, has_iptables());
+    if uses_extension && let Some(rule) = iptables::unsafe_rules(&table).pop() {
+        let was_open = rule.accepts_everything;
+        let is_replaced =
+            in_kernel(first, move |base| committed(foreign_rules::replace(generation, base, &rule))).await?;
+        if is_replaced && was_open {
+            shared.warnings.warn("FirewallWasOpen", WAS_OPEN);
+        }
+        return Ok(true);
+    }
+    inline_drop_chains(&mut table);
+    for (chain, rules) in traversed(first, &table) {
+        let Some(position) = missing_rule(&chain, &rules, traffic) else { continue };
+        let add =
+            move |chain: &FilterChain| committed(foreign_rules::add_mark_rule(generation, chain, position.before));
+        if !uses_extension {
+            load(&accept_script(&chain, &rules, traffic).unwrap_or_default()).await?;
+        } else if !in_kernel(&chain, add).await? {
+            return Ok(true);
+        }
+        inserted.push(format!("rules for pods in chain {} of table {}", chain.name, chain.table));
+        tracing::info!(
+            table = chain.table,
+            chain = chain.name,
+            pods = %traffic.pods(),
+            "added rules to a host firewall to accept pod traffic"
+        );
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+/// Returns false if another transaction came first.
+fn committed(result: io::Result<()>) -> io::Result<bool> {
+    match result {
+        Err(error) if error.raw_os_error() == Some(libc::ERESTART) => Ok(false),
+        result => result.map(|()| true),
+    }
+}
+
+/// Runs a netlink request about this chain on a thread that may block.
+pub(crate) async fn in_kernel<T: Send + 'static>(
+    chain: &FilterChain,
+    request: impl FnOnce(&FilterChain) -> io::Result<T> + Send + 'static,
+) -> Result<T, NetworkError> {
+    let path = format!("{} {}", chain.family, chain.table).into();
+    let chain = chain.clone();
+    let result = blocking(move || request(&chain)).await;
+    result.map_err(|source| NetworkError::Io { operation: "access the nftables table", path, source })
+}
+
+fn has_iptables() -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).chain(["/usr/sbin".into()]).any(|directory| directory.join("iptables-save").exists())
+}
+
+async fn list_table(chain: &FilterChain) -> Result<Value, NetworkError> {
+    list(&["--terse", "-j", "-a", "list", "table", &chain.family, &chain.table]).await
 }
 
 /// Whether the table's owner has already added rules for this traffic.

@@ -1,42 +1,29 @@
 //! Queries nftables directly over netlink for the ruleset generation, which changes with every transaction, and for
-//! single tables and sets, and parses its notifications. This is nearly free, whereas `nft` takes milliseconds to list
-//! rules, and longer the more there are.
+//! single tables and sets. This is nearly free, whereas `nft` takes milliseconds to list rules, and longer the more
+//! there are.
 
 use std::io;
 
-use nix::sys::socket::SockProtocol;
 use xebec_model::networking::family::Family;
-use xebec_node_plan::network::nft::audit::TransactionAudit;
 
+use super::messages::{ELEMENTS, GET_ELEMENT, GET_GENERATION, GET_TABLE, SET, TABLE, open};
 use crate::netlink::raw_socket::RawNetlinkSocket;
-use crate::netlink::wire::{
-    ACKNOWLEDGE, DUMP, REQUEST, after_header, attribute, attributes, encode_text, message, nested, text,
-};
+use crate::netlink::wire::{ACKNOWLEDGE, DUMP, REQUEST, attribute, attributes, encode_text, message, nested, text};
 
-/// See `linux/netfilter/nf_tables.h`.
-const NFTABLES: u16 = 10 << 8;
-const GET_TABLE: u16 = NFTABLES | 1;
-const NEW_ELEMENT: u16 = NFTABLES | 12;
-const GET_ELEMENT: u16 = NFTABLES | 13;
-const DELETE_ELEMENT: u16 = NFTABLES | 14;
-const NEW_GENERATION: u16 = NFTABLES | 15;
-const GET_GENERATION: u16 = NFTABLES | 16;
 /// The attribute with the generation ID, in network byte order.
 const ID: u16 = 1;
-/// The attribute with the name of the process that created a generation.
-const PROCESS_NAME: u16 = 3;
-/// The attribute with the table name, in every kind of object.
-const TABLE: u16 = 1;
-const SET: u16 = 2;
-const ELEMENTS: u16 = 3;
 /// Attributes of a set element.
 const KEY: u16 = 1;
 const VALUE: u16 = 1;
 
 /// Returns the ruleset generation of the calling thread's network namespace. Blocking.
 pub(crate) fn generation() -> io::Result<u32> {
+    generation_on(&open()?)
+}
+
+/// Like [`generation`], but does not block: only closing a socket waits for other processes' transactions.
+pub(super) fn generation_on(kernel: &RawNetlinkSocket) -> io::Result<u32> {
     let mut found = None;
-    let kernel = RawNetlinkSocket::open(SockProtocol::NetlinkNetFilter)?;
     kernel.query(&message(GET_GENERATION, REQUEST | ACKNOWLEDGE, [0; 4], &[]), |response| {
         found = parse_generation(response)
     })?;
@@ -46,7 +33,7 @@ pub(crate) fn generation() -> io::Result<u32> {
 /// Whether the table exists. Blocking.
 pub(crate) fn has_table(family: Family, table: &str) -> io::Result<bool> {
     let request = message(GET_TABLE, REQUEST | ACKNOWLEDGE, header(family), &encode_text(TABLE, table));
-    match RawNetlinkSocket::open(SockProtocol::NetlinkNetFilter)?.query(&request, |_| {}) {
+    match open()?.query(&request, |_| {}) {
         Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(false),
         response => response.map(|()| true),
     }
@@ -57,21 +44,11 @@ pub(crate) fn device_names(family: Family, table: &str, set: &str) -> io::Result
     let names = [encode_text(TABLE, table), encode_text(SET, set)].concat();
     let mut found = Vec::new();
     let request = message(GET_ELEMENT, REQUEST | DUMP, header(family), &names);
-    RawNetlinkSocket::open(SockProtocol::NetlinkNetFilter)?.query(&request, |entry| {
+    open()?.query(&request, |entry| {
         let elements = attributes(attribute(entry, ELEMENTS).unwrap_or_default());
         found.extend(elements.filter_map(|element| Some(text(nested(element.value, KEY, VALUE)?).to_owned())));
     })?;
     Ok(found)
-}
-
-/// Passes one notification to the audit.
-pub(crate) fn record_notification(audit: &mut TransactionAudit, kind: u16, body: &[u8]) {
-    let name = |kind| text(attribute(after_header(body), kind).unwrap_or_default());
-    if kind != NEW_GENERATION {
-        audit.changed(name(TABLE), [NEW_ELEMENT, DELETE_ELEMENT].contains(&kind).then(|| name(SET)));
-    } else if let Some(generation) = parse_generation(after_header(body)) {
-        audit.committed(generation, name(PROCESS_NAME));
-    }
 }
 
 fn header(family: Family) -> [u8; 4] {
@@ -93,7 +70,7 @@ mod tests {
 
     #[test]
     fn generation_is_parsed_next_to_the_process_name() {
-        let datagram = message(NFTABLES | 15, 0, [0; 4], &[encode(ID, &[0, 0, 1, 2]), encode(3, b"agent\0")].concat());
+        let datagram = message(GET_GENERATION, 0, [0; 4], &[encode(ID, &[0, 0, 1, 2]), encode(3, b"agent\0")].concat());
         let Some(Message::Entry(response)) = messages(&datagram).next() else { panic!("expected an entry message") };
         assert_eq!((parse_generation(response), parse_generation(&response[..6])), (Some(258), None));
     }

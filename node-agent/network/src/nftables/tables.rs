@@ -7,30 +7,23 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use nix::sys::socket::SockProtocol;
 use xebec_model::networking::family::Family;
 use xebec_node_plan::network::nft::Transaction;
-use xebec_node_plan::network::nft::audit::TransactionAudit;
 use xebec_node_plan::network::nft::packet_checks::deny_all_policies;
 use xebec_node_plan::network::nft::standby::{StandbySlot, prerequisites};
 use xebec_node_plan::network::policy;
 use xebec_node_plan::network::table::TABLE;
 use xebec_proto::causes::chain;
 
-use super::generation::{generation, has_table, record_notification};
+use super::drift::{Comparison, DriftDetector, POLL_INTERVAL};
+use super::generation::has_table;
 use super::ruleset::nft_output;
 use super::standby::{Standby, stop_standby_in_slot};
 use crate::config::NetworkScope;
-use crate::netlink::notifications::Subscription;
 use crate::netlink::raw_socket::blocking;
 use crate::state::NetworkState;
 use crate::{NetworkError, RulesetWriter};
 
-/// The multicast group of nftables' notifications.
-const NFTABLES_GROUP: u32 = 7;
-/// While there is a subscriber, the kernel holds a page of memory for each element of a transaction. So the agent
-/// unsubscribes while it loads a script larger than this many bytes.
-const LARGE_SCRIPT_BYTES: usize = 64 << 10;
 /// Initial and maximum delay between attempts to create the copies; it doubles each time. Kernels before 5.13 never
 /// accept them.
 const STANDBY_RETRY: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(300)];
@@ -43,10 +36,8 @@ const TABLES: [(Family, &str); 4] =
 pub(crate) enum Damage {
     /// A transaction is not accounted for.
     Possible,
-    /// A table is missing.
-    Removed,
-    /// The named process has changed them.
-    ChangedBy(String),
+    /// A table is missing or differs.
+    Certain,
 }
 
 impl Damage {
@@ -54,8 +45,7 @@ impl Damage {
     pub(crate) fn describe(self) -> Option<String> {
         match self {
             Damage::Possible => None,
-            Damage::Removed => Some("nftables rules".to_owned()),
-            Damage::ChangedBy(process) => Some(format!("nftables rules (changed by {process})")),
+            Damage::Certain => Some("nftables rules".to_owned()),
         }
     }
 }
@@ -72,18 +62,24 @@ enum TableWrite<'a> {
 pub(crate) struct Tables {
     shared: Arc<NetworkState>,
     writer: Box<dyn RulesetWriter>,
-    subscription: Option<Subscription>,
-    audit: TransactionAudit,
+    drift: DriftDetector,
+    /// Whether the tables could not be compared after a transaction of another process.
+    is_unverified: bool,
     standby: Option<Standby>,
     /// When the copies last failed, and the delay before the next attempt.
     standby_failure: Option<(Instant, Duration)>,
 }
 
 impl Tables {
-    pub(crate) async fn new(shared: Arc<NetworkState>, writer: Box<dyn RulesetWriter>) -> Tables {
-        let subscription = subscribe(&shared);
-        let audit = TransactionAudit::new(blocking(generation).await.unwrap_or_default());
-        Tables { shared, writer, subscription, audit, standby: None, standby_failure: None }
+    pub(crate) fn new(shared: Arc<NetworkState>, writer: Box<dyn RulesetWriter>) -> Tables {
+        Tables {
+            shared,
+            writer,
+            drift: DriftDetector::new(),
+            is_unverified: false,
+            standby: None,
+            standby_failure: None,
+        }
     }
 
     /// Whether a previous agent has left the Services' table.
@@ -92,7 +88,7 @@ impl Tables {
     }
 
     pub(crate) async fn load(&mut self, script: &str) -> Result<(), NetworkError> {
-        self.write(TableWrite::Script(script), script.len()).await?;
+        self.write(TableWrite::Script(script)).await?;
         self.mirror(script).await;
         Ok(())
     }
@@ -102,7 +98,7 @@ impl Tables {
         if !first.is_empty() {
             self.mirror(&first.script()).await;
         }
-        self.write(TableWrite::Change(transaction), script.len()).await?;
+        self.write(TableWrite::Change(transaction)).await?;
         self.mirror(&script).await;
         Ok(())
     }
@@ -175,7 +171,10 @@ impl Tables {
             return self.isolate_if_policies_missing().await.and(Err(NetworkError::RulesUnknown));
         };
         let script = slot.original(&list(Some(slot)).await?);
-        self.write(TableWrite::Script(&script), script.len()).await
+        self.write(TableWrite::Script(&script)).await?;
+        // nft may compile its own listing to other expressions than those in the copies.
+        self.is_unverified |= self.drift.compare(None).await != Comparison::Intact;
+        Ok(())
     }
 
     /// Restores the primary tables if one was removed while no agent was running, and the previous agent's copies still
@@ -185,7 +184,7 @@ impl Tables {
         for (family, table) in TABLES {
             if table_exists(family, slot.table(table)).await? && !table_exists(family, table.to_owned()).await? {
                 self.restore_from_standby().await?;
-                self.shared.warnings.restored(Damage::Removed.describe());
+                self.shared.warnings.restored(Damage::Certain.describe());
                 break;
             }
         }
@@ -197,56 +196,66 @@ impl Tables {
         for pods in self.shared.pod_ranges() {
             if !table_exists(Family::of(pods.ip()), policy::TABLE.to_owned()).await? {
                 let script = deny_all_policies(pods);
-                self.write(TableWrite::Script(&script), script.len()).await?;
+                self.write(TableWrite::Script(&script)).await?;
             }
         }
         Ok(())
     }
 
-    /// Waits until another process has changed the tables. Cancel-safe.
+    /// Waits until another process may have changed the tables. Cancel-safe.
     pub(crate) async fn changed(&mut self) {
-        while self.audit.writes() == 0 {
-            Subscription::wait(self.subscription.as_ref()).await;
-            self.read_notifications();
+        if self.shared.config.makes == NetworkScope::Nothing {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if self.poll(0) || self.drift.is_due(self.standby.is_some()) {
+                return;
+            }
         }
     }
 
-    /// Returns the damage to the tables since the last call. Unaccounted transactions only count in a periodic check,
-    /// which limits how often a busy process can make the agent replace its tables needlessly.
+    /// Returns the damage to the tables since the last call. Possible damage only counts in a periodic check, which
+    /// limits how often a busy process can make the agent replace its tables needlessly.
     pub(crate) async fn take_damage(&mut self, is_periodic: bool) -> Option<Damage> {
         if self.shared.config.makes == NetworkScope::Nothing {
             return None;
         }
-        let current = if is_periodic { blocking(generation).await.ok() } else { None };
-        self.read_notifications();
-        if let Some(current) = current {
-            self.audit.catch_up(current, 0);
-        }
-        if let Some(process) = self.audit.take_foreign_writer() {
-            self.audit.take_gap();
-            return Some(Damage::ChangedBy(process));
-        }
-        if !(is_periodic && self.audit.take_gap()) {
-            return None;
-        }
-        let is_missing = table_exists(Family::V4, TABLE.to_owned()).await.is_ok_and(|exists| !exists);
-        Some(if is_missing { Damage::Removed } else { Damage::Possible })
+        self.poll(0);
+        let damage = match self.compare().await {
+            Comparison::Changed => Damage::Certain,
+            other => {
+                self.is_unverified |= other == Comparison::Unknown;
+                (is_periodic && self.is_unverified).then_some(Damage::Possible)?
+            }
+        };
+        self.is_unverified = false;
+        self.drift.reset();
+        Some(damage)
     }
 
-    fn read_notifications(&mut self) {
-        if let Some(subscription) = &mut self.subscription
-            && !subscription.drain(|kind, body| record_notification(&mut self.audit, kind, body))
-        {
-            self.audit.missed();
+    async fn compare(&mut self) -> Comparison {
+        // A flush is cheap to detect, so it does not wait for the next full comparison.
+        if self.drift.is_suspect() && table_exists(Family::V4, TABLE.to_owned()).await.is_ok_and(|exists| !exists) {
+            return Comparison::Changed;
         }
-        if self.audit.take_firewall_change() {
+        let standby = self.standby.as_mut().and_then(|standby| (!standby.has_exited()).then_some(standby.slot()));
+        if self.drift.is_due(standby.is_some()) { self.drift.compare(standby).await } else { Comparison::Intact }
+    }
+
+    /// Whether another process has committed a transaction since the last call, besides the agent's `own`.
+    fn poll(&mut self, own: u32) -> bool {
+        self.drift.poll(own);
+        let is_foreign = self.drift.take_foreign_transaction();
+        if is_foreign {
             self.shared.firewall_changed.notify_one();
         }
+        is_foreign
     }
 
     async fn mirror(&mut self, script: &str) {
         if self.standby.is_some()
-            && let Err(error) = self.write(TableWrite::Standby(script), script.len()).await
+            && let Err(error) = self.write(TableWrite::Standby(script)).await
         {
             self.stop_standby().await;
             self.record_standby_failure(&error);
@@ -272,40 +281,21 @@ impl Tables {
         self.standby_failure = Some((Instant::now(), pause));
     }
 
-    /// Runs a transaction of `size` bytes, and accounts for it in the audit.
-    async fn write(&mut self, write: TableWrite<'_>, size: usize) -> Result<(), NetworkError> {
-        self.read_notifications();
-        let before = self.audit.writes();
-        if size > LARGE_SCRIPT_BYTES {
-            self.subscription = None;
-        }
+    /// Runs a transaction, and accounts for it.
+    async fn write(&mut self, write: TableWrite<'_>) -> Result<(), NetworkError> {
+        self.poll(0);
         let written = match (write, &mut self.standby) {
             (TableWrite::Script(script), _) => self.writer.load(script).await,
             (TableWrite::Change(transaction), _) => self.writer.change(transaction).await,
             (TableWrite::Standby(script), Some(standby)) => standby.load(script).await,
             (TableWrite::Standby(_), None) => Ok(()),
         };
-        if self.subscription.is_none() {
-            self.subscription = subscribe(&self.shared);
-            match blocking(generation).await {
-                Ok(current) => _ = self.audit.catch_up(current, u32::from(written.is_ok())),
-                Err(_) => self.audit.missed(),
-            }
-        } else if written.is_ok() && !matches!(write, TableWrite::Standby(_)) {
-            self.read_notifications();
-            self.audit.claim(before);
+        if !matches!(write, TableWrite::Standby(_)) {
+            self.drift.written();
         }
+        self.poll(u32::from(written.is_ok()));
         written
     }
-}
-
-fn subscribe(shared: &NetworkState) -> Option<Subscription> {
-    if shared.config.makes == NetworkScope::Nothing {
-        return None;
-    }
-    Subscription::open(SockProtocol::NetlinkNetFilter, &[NFTABLES_GROUP])
-        .inspect_err(|error| tracing::warn!(%error, "failed to subscribe to nftables changes; they are only detected by the periodic check"))
-        .ok()
 }
 
 async fn table_exists(family: Family, table: String) -> Result<bool, NetworkError> {

@@ -73,7 +73,7 @@ pub(crate) struct Programmer {
 }
 
 impl Programmer {
-    pub(crate) async fn new(
+    pub(crate) fn new(
         shared: Arc<NetworkState>,
         pod_devices: Arc<PodDevices>,
         writer: Box<dyn RulesetWriter>,
@@ -91,7 +91,7 @@ impl Programmer {
             }
         };
         let links = Links::new(shared.clone(), pod_devices, uplink.clone())?;
-        let tables = Tables::new(shared.clone(), writer).await;
+        let tables = Tables::new(shared.clone(), writer);
         Ok(Programmer {
             shared,
             tables,

@@ -8,9 +8,11 @@
 mod dns;
 mod dns_limit;
 mod encryption;
+mod firewalls;
 mod fixture;
 mod guards;
 mod ip_families;
+mod other_software;
 mod policies;
 mod repairs;
 mod services;

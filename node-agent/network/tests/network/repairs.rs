@@ -20,6 +20,7 @@ const DUMP_NETWORK: &str = r"{
     ip -brief address | sed -E 's/@\S+//; s/fe80\S+//; s/ +/ /g'
     ip -oneline link | grep -E ' (xv|xebec)' | sed -E 's/^[0-9]+: //; s/@\S+//; s/link-netns.*//'
     cd /proc/sys/net; grep -H . ipv4/ip_forward ipv6/conf/all/forwarding ipv4/conf/x*/rp_filter ipv4/conf/x*/forwarding \
+        ipv4/conf/cable/forwarding \
         ipv6/conf/x*/accept_ra netfilter/nf_conntrack_tcp_timeout_close_wait netfilter/nf_conntrack_tcp_timeout_established
 } 2>/dev/null | grep -v ^fe80 | sort";
 const DUMP_RULES: &str = "nft list table ip xebec && nft list table ip xebec-policy || true";
@@ -44,7 +45,7 @@ impl Scenario {
     }
 }
 
-fn deny_all(pod: &Pod) -> Change {
+pub(crate) fn deny_all(pod: &Pod) -> Change {
     let name = Some(PolicyName { namespace: "default".into(), name: "deny".into() });
     let pods = vec![PolicyPod { uid: pod.uid.clone(), ports: Vec::new() }];
     Change::Policy(NetworkPolicy { name, pods, ingress: true, ..Default::default() })
@@ -122,7 +123,7 @@ fn standby_tables_mirror_changes_and_are_restored_when_their_owner_dies() {
 fn changed_rules_are_restored() {
     let Some(fixture) = Fixture::new("rb") else { return };
     let scenario = Scenario::start(&fixture);
-    // More rules than the agent writes while it is subscribed to nftables notifications.
+    // More elements than the kernel lists in one message.
     let many: Vec<_> = (0..1000)
         .map(|n| service(&format!("s{n}"), &format!("10.43.{}.{}:80", 1 + n / 250, n % 250), &["10.42.2.1:8080"]))
         .collect();
@@ -148,7 +149,7 @@ fn changed_rules_are_restored() {
             eventually(|| sorted() == before);
         }
     }
-    scenario.n1.expect_warning("nftables rules (changed by nft)");
+    scenario.n1.expect_warning("nftables rules");
 }
 
 #[test]
@@ -173,6 +174,7 @@ fn devices_addresses_routes_neighbours_and_sysctls_are_restored() {
         "ip link del xebec-vx",
         &format!("ip link set {pod} down group 0 mtu 1300 address 02:00:00:00:00:01"),
         &format!("ip link del {pod}"),
+        "echo 0 > /proc/sys/net/ipv4/conf/cable/forwarding",
         "cd /proc/sys/net; echo 0 > ipv4/ip_forward; echo 0 > ipv6/conf/all/forwarding",
         &format!(
             "cd /proc/sys/net; echo 1 > ipv4/conf/{pod}/rp_filter; echo 60 > netfilter/nf_conntrack_tcp_timeout_close_wait"

@@ -10,7 +10,10 @@
 
 mod admin_rules;
 mod input_mark;
+pub mod iptables;
 mod legacy;
+
+use std::collections::BTreeMap;
 
 pub use admin_rules::{mentions_nodes, mentions_source};
 use input_mark::ACCEPT_MARK;
@@ -26,6 +29,8 @@ const COMMENTS: [&str; 3] = ["xebec: pods", "xebec: pods, IPv6", "xebec: node"];
 const OWN_TABLE_PREFIX: &str = "xebec";
 /// The statements that an unconditional drop or reject rule may contain.
 const CATCH_ALL_STATEMENTS: [&str; 4] = ["counter", "log", "drop", "reject"];
+/// The statements with which a packet can leave a chain without being dropped.
+const LEAVING_STATEMENTS: [&str; 5] = ["accept", "return", "jump", "goto", "vmap"];
 
 /// The traffic to accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,20 +140,51 @@ fn unconditional_target(rule: &Value) -> Option<&str> {
     verdict["target"].as_str()
 }
 
+/// The place of a new rule in a chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Position {
+    /// The handle of the rule that follows it; `None` at the end of the chain.
+    pub before: Option<u64>,
+}
+
+/// Returns where the chain needs a rule that accepts the traffic. Rules after an unconditional drop have no effect.
+pub fn missing_rule(chain: &FilterChain, listing: &Value, traffic: Traffic) -> Option<Position> {
+    let is_ours = |rule: &Value| rule["comment"] == traffic.comment();
+    match entries(listing, "rule").find(|rule| is_ours(rule) || drops_everything(rule)) {
+        Some(rule) if is_ours(rule) => None,
+        Some(rule) => Some(Position { before: rule["handle"].as_u64() }),
+        None => chain.drops.then_some(Position { before: None }),
+    }
+}
+
+/// Replaces each unconditional jump to a chain that only drops with a drop. Explicit denials use such chains too, for
+/// logging, so our rules must stay out of them.
+pub fn inline_drop_chains(table: &mut Value) {
+    // Whether the first rule that can leave the chain drops everything.
+    let mut only_drops = BTreeMap::new();
+    for rule in entries(table, "rule") {
+        let can_leave = statements(rule).any(|(name, _)| LEAVING_STATEMENTS.contains(&name.as_str()));
+        if let Some(chain) = rule["chain"].as_str().filter(|_| can_leave || drops_everything(rule)) {
+            only_drops.entry(chain.to_owned()).or_insert(!can_leave);
+        }
+    }
+    let listed = table.get_mut("nftables").and_then(Value::as_array_mut).into_iter().flatten();
+    for rule in listed.filter_map(|entry| entry.get_mut("rule")) {
+        if unconditional_target(rule).is_some_and(|target| only_drops.get(target) == Some(&true)) {
+            rule["expr"] = json!([{"drop": null}]);
+        }
+    }
+}
+
 /// Returns the script that accepts the traffic in a chain, given the output of `nft -j -a list chain`. Returns `None`
 /// if the chain does not end by dropping packets, or already has our rule.
 pub fn accept_script(chain: &FilterChain, listing: &Value, traffic: Traffic) -> Option<String> {
-    let rules: Vec<&Value> = entries(listing, "rule").collect();
     let comment = traffic.comment();
-    if rules.iter().any(|rule| rule["comment"] == comment) {
-        return None;
-    }
-    let last = rules.last().filter(|rule| drops_everything(rule)).and_then(|rule| rule["handle"].as_u64());
-    let FilterChain { family, table, name, drops } = chain;
-    let command = match last {
+    let FilterChain { family, table, name, .. } = chain;
+    let command = match missing_rule(chain, listing, traffic)?.before {
         Some(handle) => format!("insert rule {family} {table} {name} handle {handle}"),
-        None if *drops => format!("add rule {family} {table} {name}"),
-        None => return None,
+        None => format!("add rule {family} {table} {name}"),
     };
     let rule = |matched: String| format!("{command} {matched} counter accept comment \"{comment}\"\n");
     Some(traffic.matches().into_iter().map(rule).collect())
@@ -214,6 +250,7 @@ mod tests {
         check("accept", json!([conditional_drop]), None);
         check("accept", json!([conditional_drop, unconditional_rule]), Some("insert rule ip filter FORWARD handle 5"));
         check("drop", json!([agent_rule, unconditional_rule]), None);
+        check("drop", json!([unconditional_rule, agent_rule]), Some("insert rule ip filter FORWARD handle 5"));
         check("drop", json!([]), Some("add rule ip filter FORWARD"));
     }
 
