@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use xebec_model::networking::family::Family;
 use xebec_model::settings::security_settings::Protection;
+use xebec_node_plan::network::nft::conntrack::TableUsage;
 use xebec_node_plan::network::nft::packet_checks::SPOOFING_INTERFACES;
 use xebec_node_plan::network::table::TABLE;
 
 use super::sysctl;
 use crate::config::NetworkScope;
 use crate::links::pod_devices::PodDevices;
-use crate::netlink::conntrack;
+use crate::netlink::conntrack::{self, Census};
 use crate::netlink::raw_socket::blocking;
 use crate::nftables::generation::device_names;
 use crate::state::NetworkState;
@@ -36,11 +37,13 @@ async fn limit_connections(shared: &NetworkState) {
             continue;
         };
         let ranges = shared.pod_ranges();
-        let counted = blocking(move || conntrack::count_by_client(&ranges)).await;
-        let Ok(counts) = counted.inspect_err(|error| tracing::warn!(%error, "failed to count pod connections")) else {
+        let counted = blocking(move || conntrack::count_and_make_room(&ranges)).await;
+        let Ok(Census { open: counts, finished }) =
+            counted.inspect_err(|error| tracing::warn!(%error, "failed to count pod connections"))
+        else {
             continue;
         };
-        let limited = usage.over_share(&counts);
+        let limited = TableUsage { used: usage.used.saturating_sub(finished), ..usage }.over_share(&counts);
         for pod in limited.difference(&shared.over_share.send_replace(limited.clone())) {
             let (count, size) = (counts.get(pod).copied().unwrap_or_default(), usage.size);
             let message = format!(

@@ -37,9 +37,18 @@ impl RawNetlinkSocket {
     }
 
     /// Sends a request, and passes each entry of the response to `on_entry`.
-    pub(crate) fn query(&self, request: &[u8], mut on_entry: impl FnMut(&[u8])) -> io::Result<()> {
+    pub(crate) fn query(&self, request: &[u8], on_entry: impl FnMut(&[u8])) -> io::Result<()> {
+        self.query_within(DEADLINE, request, on_entry)
+    }
+
+    pub(crate) fn query_within(
+        &self,
+        timeout: Duration,
+        request: &[u8],
+        mut on_entry: impl FnMut(&[u8]),
+    ) -> io::Result<()> {
         send(self.0.as_raw_fd(), request, MsgFlags::empty())?;
-        let deadline = Instant::now() + DEADLINE;
+        let deadline = Instant::now() + timeout;
         let mut buffer = vec![0; BUFFER_SIZE];
         loop {
             let length = recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::empty())?;

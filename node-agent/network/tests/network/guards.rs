@@ -1,6 +1,6 @@
 //! Tests who may send packets into the pod network and from which source addresses, and the per-pod connection limit.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use xebec_node_plan::network::routes::{OVERLAY_ID, host_device};
@@ -106,6 +106,16 @@ fn overlay_accepts_packets_only_from_nodes() {
     assert!(!enters(&remote.inside(bind("192.0.2.2")), "10.42.1.0:8472"), "from a pod with its node's address");
 }
 
+/// Sends `count` datagrams that each get a conntrack entry, and returns their sockets.
+fn open_flows(pod: &Pod, target: IpAddr, count: usize) -> Vec<UdpSocket> {
+    let senders: Vec<UdpSocket> = (0..=count / 50_000).map(|_| pod.inside(bind(&pod.address))).collect();
+    let flows = senders.iter().flat_map(|sender| (10_000..60_000).map(move |port| (sender, port)));
+    for (sender, port) in flows.take(count) {
+        sender.send_to(b"?", (target, port)).unwrap();
+    }
+    senders
+}
+
 #[test]
 fn only_the_pod_that_fills_the_conntrack_table_is_limited() {
     let Some(fixture) = Fixture::new("gd") else { return };
@@ -116,12 +126,41 @@ fn only_the_pod_that_fills_the_conntrack_table_is_limited() {
     let size: usize = fixture.shell(1, &format!("cat {}", setting("max"))).trim().parse().unwrap();
     fixture.shell(1, &format!("echo 600 > {}", setting("udp_timeout")));
     let target: IpAddr = server.address.parse().unwrap();
-    let senders: Vec<UdpSocket> = (0..=size / 50_000).map(|_| greedy.inside(bind(&greedy.address))).collect();
-    let flows = senders.iter().flat_map(|sender| (10_000..60_000).map(move |port| (sender, port)));
-    for (sender, port) in flows.take(size * 4 / 5) {
-        sender.send_to(b"?", (target, port)).unwrap();
-    }
+    let senders = open_flows(&greedy, target, size * 4 / 5);
     n1.expect_warning("PodConnectionsLimited: pod 10.42.1.1 has ");
     eventually(|| greedy.request(&server.endpoint()).is_err());
     assert_eq!(modest.request(&server.endpoint()).unwrap().server, "server");
+    let name_server = server.inside(move || UdpSocket::bind((target, 53)).unwrap());
+    assert!(arrives(&senders[0], b"?", (target, 53).into(), &name_server), "DNS queries still pass");
+}
+
+#[test]
+fn closed_connections_make_room_instead_of_limiting_a_pod() {
+    let Some(fixture) = Fixture::new("ge") else { return };
+    let n1 = Node::start(&fixture, 1);
+    n1.sync(5, &[]);
+    let [busy, server] = ["busy", "server"].map(|name| Pod::attach(&n1, name));
+    let number = |name: &str| -> usize {
+        fixture.shell(1, &format!("cat /proc/sys/net/netfilter/nf_conntrack_{name}")).trim().parse().unwrap()
+    };
+    fixture.shell(
+        1,
+        "cd /proc/sys/net/netfilter; echo 600 | tee nf_conntrack_tcp_timeout_time_wait nf_conntrack_udp_timeout",
+    );
+    let size = number("max");
+    let target: IpAddr = server.address.parse().unwrap();
+    open_flows(&busy, target, size * 72 / 100);
+    // Few connections to each port, because one that repeats a client's port reuses its entry.
+    for port in (10_000..).take(size / 25 / 100) {
+        let listener = server.inside(move || TcpListener::bind((target, port)).unwrap());
+        busy.inside(move || {
+            for _ in 0..100 {
+                let client = TcpStream::connect_timeout(&(target, port).into(), 10 * RECEIVE_TIMEOUT).unwrap();
+                drop((listener.accept().unwrap(), client));
+            }
+        });
+    }
+    eventually(|| number("count") < size * 74 / 100);
+    assert_eq!(busy.request(&server.endpoint()).unwrap().server, "server");
+    assert_eq!(n1.warnings(), [""; 0]);
 }

@@ -7,6 +7,7 @@ use crate::netlink::wire::{Message, messages};
 pub fn conntrack_dump(datagram: &[u8]) {
     for message in messages(datagram) {
         let Message::Entry(entry) = message else { continue };
+        wire::phase(entry);
         let Some(flow) = wire::flow(entry) else { continue };
         assert_eq!(messages(&wire::delete(&flow)).count(), 1);
     }

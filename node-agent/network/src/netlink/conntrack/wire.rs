@@ -15,6 +15,8 @@ const DELETE: u16 = CONNTRACK | 2;
 
 const TUPLE_ORIGINAL: u16 = 1;
 const TUPLE_REPLY: u16 = 2;
+const STATUS: u16 = 3;
+const PROTOCOL_INFO: u16 = 4;
 const ID: u16 = 12;
 const ZONE: u16 = 18;
 /// Attributes of a tuple.
@@ -26,8 +28,36 @@ const IP_DESTINATION: [u16; 2] = [2, 4];
 const PROTOCOL_NUMBER: u16 = 1;
 const PROTOCOL_SOURCE: u16 = 2;
 const PROTOCOL_DESTINATION: u16 = 3;
+const INFO_TCP: u16 = 1;
+const TCP_STATE: u16 = 1;
+const TIME_WAIT: u8 = 7;
+const CLOSE: u8 = 8;
+/// Status bits.
+const SEEN_REPLY: u32 = 1 << 1;
+const ASSURED: u32 = 1 << 2;
 
-/// A UDP flow.
+/// Whether an entry is still in use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    Open,
+    /// A TCP connection that both sides have closed. The kernel keeps it for two minutes.
+    Closed,
+    /// A connection that was reset, which expires within seconds, or an answered datagram such as a DNS query, which the
+    /// kernel evicts when it needs room.
+    Expiring,
+}
+
+pub(super) fn phase(entry: &[u8]) -> Phase {
+    let status = attribute(entry, STATUS).and_then(|status| wire::bytes_at(status, 0)).map_or(0, u32::from_be_bytes);
+    match attribute(entry, PROTOCOL_INFO).and_then(|info| nested(info, INFO_TCP, TCP_STATE)) {
+        Some([TIME_WAIT]) => Phase::Closed,
+        Some([CLOSE]) => Phase::Expiring,
+        None if status & (SEEN_REPLY | ASSURED) == SEEN_REPLY => Phase::Expiring,
+        _ => Phase::Open,
+    }
+}
+
+/// A UDP flow or a TCP connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Flow {
     /// The destination that the client sends to.
@@ -59,14 +89,19 @@ fn message(kind: u16, flags: u16, family: Family, attributes: &[u8]) -> Vec<u8> 
 
 /// Parses an entry. Returns `None` if it is not UDP or is malformed.
 pub(super) fn flow(entry: &[u8]) -> Option<Flow> {
+    let protocol = nested(attribute(entry, TUPLE_ORIGINAL)?, TUPLE_PROTOCOL, PROTOCOL_NUMBER)?;
+    if protocol == [libc::IPPROTO_UDP as u8] { connection(entry) } else { None }
+}
+
+/// Parses an entry of any protocol that has ports.
+pub(super) fn connection(entry: &[u8]) -> Option<Flow> {
     let original = attribute(entry, TUPLE_ORIGINAL)?;
     let reply = attribute(entry, TUPLE_REPLY)?;
-    let is_udp = nested(original, TUPLE_PROTOCOL, PROTOCOL_NUMBER)? == [libc::IPPROTO_UDP as u8];
     let service = tuple_endpoint(original, IP_DESTINATION, PROTOCOL_DESTINATION)?;
     let endpoint = tuple_endpoint(reply, IP_SOURCE, PROTOCOL_SOURCE)?;
     let identity = attributes(entry).filter(|attribute| [TUPLE_ORIGINAL, ZONE, ID].contains(&attribute.kind));
     let identity = identity.flat_map(|attribute| attribute.encode()).collect();
-    is_udp.then_some(Flow { service, endpoint, identity })
+    Some(Flow { service, endpoint, identity })
 }
 
 /// Returns the source address of an entry, for any protocol.

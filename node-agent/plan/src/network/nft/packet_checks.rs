@@ -99,11 +99,12 @@ add rule ip {TABLE} overlay-forward {overlay} ct status dnat jump overlay-receiv
 }
 
 /// Returns the rule that drops new connections of the pods in [`over_share`] before the kernel stores a conntrack entry
-/// for them.
+/// for them. Some DNS queries still pass.
 pub fn connection_limit(family: Family) -> String {
     let script = format!(
         "add set ip {TABLE} {OVER_SHARE} {{ type ipv4_addr; }}
 add chain ip {TABLE} connection-limit {{ type filter hook prerouting priority -190; policy accept; }}
+add rule ip {TABLE} connection-limit ct state new ip saddr @{OVER_SHARE} udp dport 53 limit rate 100/second burst 100 packets accept
 add rule ip {TABLE} connection-limit ct state new ip saddr @{OVER_SHARE} drop
 "
     );
