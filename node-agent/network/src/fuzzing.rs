@@ -5,7 +5,16 @@
 use std::time::{Duration, Instant};
 
 use crate::dns::cache::Cache;
-pub use crate::netlink::conntrack::fuzzing::conntrack_dump;
+use crate::netlink::conntrack;
+use crate::nftables::fingerprint::Fingerprint;
+use crate::nftables::foreign_rules;
+
+/// Checks the flows in a conntrack dump. nftables' rules have the same encoding, so their decoders get the input too.
+pub fn conntrack_dump(datagram: &[u8]) {
+    conntrack::fuzzing::conntrack_dump(datagram);
+    foreign_rules::outline(datagram, Some(""));
+    Fingerprint::default().add_rule(datagram);
+}
 
 /// Checks that an upstream DNS reply, if it is cached, is served with its original length and the new request's ID.
 pub fn dns_reply(reply: &[u8]) {

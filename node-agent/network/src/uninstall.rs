@@ -9,7 +9,7 @@ use netlink_packet_route::AddressFamily;
 use netlink_packet_route::route::{RouteMessage, RouteType};
 use serde_json::Value;
 use xebec_model::networking::family::Family;
-use xebec_node_plan::network::firewall::{FilterChain, all_chains, traversed};
+use xebec_node_plan::network::firewall::{FilterChain, all_chains, own_rules};
 use xebec_node_plan::network::routes::OVERLAY_DEVICE;
 use xebec_node_plan::node::uninstall::{Device, NetworkRemoval, NetworkState, network_removals};
 
@@ -43,9 +43,9 @@ async fn observe(netlink: &Netlink) -> Result<NetworkState, NetworkError> {
     let tables = list_if_installed(&["-j", "list", "tables"]).await?;
     let mut chains = Vec::<(FilterChain, Value)>::new();
     for chain in all_chains(&list_if_installed(&["-j", "list", "chains"]).await?) {
-        let table = in_kernel(&chain, foreign_rules::read).await?;
-        for entry in traversed(&chain, &table) {
-            // Two chains may jump to the same one.
+        let table = in_kernel(&chain, |chain| foreign_rules::read(chain, None)).await?;
+        for entry in own_rules(&chain, &table) {
+            // Two chains may be in the same table.
             if !chains.iter().any(|(known, _)| *known == entry.0) {
                 chains.push(entry);
             }

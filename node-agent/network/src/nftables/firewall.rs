@@ -120,7 +120,9 @@ async fn change_one_chain(
     traffic: Traffic,
     inserted: &mut Vec<String>,
 ) -> Result<bool, NetworkError> {
-    let (generation, mut table) = in_kernel(first, |chain| Ok((generation()?, foreign_rules::read(chain)?))).await?;
+    let device = if matches!(traffic, Traffic::Node(_)) { node_device(shared).await } else { None };
+    let read = move |chain: &FilterChain| Ok((generation()?, foreign_rules::read(chain, device.as_deref())?));
+    let (generation, mut table) = in_kernel(first, read).await?;
     let uses_extension = matches!(traffic, Traffic::Node(_)) && iptables::manages(first, &table, has_iptables());
     if uses_extension && let Some(rule) = iptables::unsafe_rules(&table).pop() {
         let was_open = rule.accepts_everything;
@@ -187,8 +189,12 @@ async fn has_rules_for(shared: &NetworkState, table: &Value, traffic: Traffic) -
     if !has_pods || matches!(traffic, Traffic::Pods(_)) {
         return has_pods;
     }
-    let device = shared.netlink.device_with(shared.config.node.first).await.ok().flatten();
-    mentions_nodes(table, &shared.node_sources.borrow(), device.as_ref().map(|device| device.name.as_str()))
+    let device = node_device(shared).await;
+    mentions_nodes(table, &shared.node_sources.borrow(), device.as_deref())
+}
+
+async fn node_device(shared: &NetworkState) -> Option<String> {
+    Some(shared.netlink.device_with(shared.config.node.first).await.ok()??.name)
 }
 
 /// Runs an nft list command and parses its JSON output.

@@ -19,18 +19,23 @@ const LIST_ELEMENT: u16 = 1;
 const EXTENSION_REVISION: u16 = 2;
 const IMMEDIATE_REGISTER: u16 = 1;
 const LOOKUP_RESULT_REGISTER: u16 = 3;
+const META_KEY: u16 = 2;
+const CMP_OPERATOR: u16 = 2;
+const CMP_DATA: u16 = 3;
+const DATA_VALUE: u16 = 1;
 const VERDICT_CHAIN: u16 = 2;
 const BATCH_GENERATION: u16 = 1;
 
 /// Returns the rules of the chain's table in the shape of `nft -j -a list table`, without the operands of matches.
-pub(crate) fn read(chain: &FilterChain) -> io::Result<Value> {
+/// A jump for all that arrives on `device` counts as unconditional: that is how firewalld selects an interface's zone.
+pub(crate) fn read(chain: &FilterChain, device: Option<&str>) -> io::Result<Value> {
     let mut rules = Vec::new();
     let request = dump(nft::GET_RULE, &chain.family, &encode_text(nft::TABLE, &chain.table));
-    open()?.query(&request, |rule| rules.push(outline(rule)))?;
+    open()?.query(&request, |rule| rules.push(outline(rule, device)))?;
     Ok(Value::from_iter([("nftables", rules)]))
 }
 
-pub(crate) fn outline(rule: &[u8]) -> Value {
+pub(crate) fn outline(rule: &[u8], device: Option<&str>) -> Value {
     let mut comment = attribute(rule, nft::RULE_USER_DATA).and_then(native_comment);
     let mut statements = Vec::new();
     for (kind, data) in expressions(rule) {
@@ -40,9 +45,22 @@ pub(crate) fn outline(rule: &[u8]) -> Value {
             statements.push(statement(kind, data));
         }
     }
+    let is_jump = statements.last().is_some_and(|last| last.get("jump").or(last.get("goto")).is_some());
+    if is_jump && device.is_some() && input_device(rule) == device {
+        statements.drain(..2);
+    }
     statements.dedup();
     let handle = attribute(rule, nft::RULE_HANDLE).and_then(|handle| bytes_at(handle, 0)).map(u64::from_be_bytes);
     json!({"rule": {"chain": name(rule, nft::RULE_CHAIN), "handle": handle, "comment": comment, "expr": statements}})
+}
+
+/// Returns the interface name that the rule's first two expressions match.
+fn input_device(rule: &[u8]) -> Option<&str> {
+    let mut expressions = expressions(rule);
+    let (("meta", load), ("cmp", comparison)) = (expressions.next()?, expressions.next()?) else { return None };
+    let is_match =
+        number(load, META_KEY)? == libc::NFT_META_IIFNAME && number(comparison, CMP_OPERATOR)? == libc::NFT_CMP_EQ;
+    nested(comparison, CMP_DATA, DATA_VALUE).filter(|_| is_match).map(text)
 }
 
 fn native_comment(user_data: &[u8]) -> Option<&str> {

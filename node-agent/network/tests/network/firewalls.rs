@@ -7,7 +7,7 @@ use crate::fixture::{Fixture, Node, Pod, eventually};
 const MARK_RULE: &str = r#"-A INPUT -m mark --mark 0x78640000 -m comment --comment "xebec: node" -j ACCEPT"#;
 
 /// Starts two nodes with a pod each, and a server on port 9000 of node 1.
-fn start(fixture: &Arc<Fixture>) -> ([Node; 2], [Pod; 2]) {
+pub(crate) fn start(fixture: &Arc<Fixture>) -> ([Node; 2], [Pod; 2]) {
     let nodes = [1, 2].map(|number| Node::start(fixture, number));
     for node in &nodes {
         node.sync_dual_stack(5, &[]);
@@ -17,7 +17,7 @@ fn start(fixture: &Arc<Fixture>) -> ([Node; 2], [Pod; 2]) {
     (nodes, pods)
 }
 
-fn assert_only_pod_traffic_passes([n1, n2]: &[Node; 2], [a, b]: &[Pod; 2]) {
+pub(crate) fn assert_only_pod_traffic_passes([n1, n2]: &[Node; 2], [a, b]: &[Pod; 2]) {
     eventually(|| b.request(&a.endpoint()).is_ok() && b.request(&a.endpoint_v6()).is_ok());
     n2.request("192.0.2.1:9000").expect_err("the port is closed");
     assert_eq!(n1.blocked(), None);
@@ -70,4 +70,16 @@ fn explicit_denial_through_a_shared_chain_still_applies() {
     let (nodes, pods) = start(&fixture);
     assert_only_pod_traffic_passes(&nodes, &pods);
     Pod::attach(&nodes[1], "denied").request(&pods[0].endpoint()).expect_err("the administrator denies this pod");
+}
+
+#[test]
+fn overlay_passes_the_zone_of_the_node_interface() {
+    let Some(fixture) = Fixture::new("wd") else { return };
+    fixture.shell(
+        1,
+        "iptables -N ZONE; iptables -A ZONE -p tcp --dport 22 -j ACCEPT; iptables -A ZONE -j REJECT
+         iptables -A INPUT -i cable -g ZONE",
+    );
+    let (nodes, pods) = start(&fixture);
+    assert_only_pod_traffic_passes(&nodes, &pods);
 }

@@ -8,13 +8,19 @@ use std::process::{Command, Output, Stdio};
 use netlink_packet_route::link::LinkMessage;
 use nix::sched::CloneFlags;
 use rtnetlink::{Handle, LinkVeth, LinkVxlan};
+use xebec_model::networking::family::Family;
 use xebec_node_network::NetworkScope;
+use xebec_node_plan::network::nft::packet_checks::{self, SpoofingPolicy};
+use xebec_node_plan::network::nft::{Networks, NodeNetwork, ServiceTable};
+use xebec_node_plan::network::policy::Policies;
+use xebec_node_plan::network::pseudo_ipv4::PLACEHOLDER_CIDR;
 use xebec_node_plan::network::routes::{OVERLAY_ID, OVERLAY_PORT};
 
 use super::{Finding, run_isolated};
 
 /// Without this the agent cannot start its network at all.
 pub(super) const NFTABLES: &str = "nftables";
+const VERSIONS_HINT: &str = "use nft 1.0.2 or later (`nft --version`) and Linux 5.10 or later";
 const MODULES_HINT: &str =
     "after a kernel upgrade, reboot first; Ubuntu on a Raspberry Pi may need linux-modules-extra-raspi";
 
@@ -44,10 +50,26 @@ pub(super) async fn check(scope: NetworkScope, nft: Option<PathBuf>) -> Vec<Find
     run_isolated("network", CloneFlags::CLONE_NEWNET, move || {
         let devices = if scope == NetworkScope::All { devices() } else { Ok(Vec::new()) };
         let mut findings = devices.unwrap_or_else(|error| vec![Finding::untested("network", error)]);
-        findings.push(nftables(nft, RULES));
+        findings.push(nftables(nft, &(RULES.to_owned() + &agent_rules(scope))));
         findings
     })
     .await
+}
+
+/// Returns the tables of a node without Services and policies.
+fn agent_rules(scope: NetworkScope) -> String {
+    let range = PLACEHOLDER_CIDR.into();
+    let networks = Networks { cluster: range, services: vec![range] };
+    let mut parts = vec![
+        Policies::default().full_script([networks.services.as_slice()]),
+        ServiceTable::new(NodeNetwork { networks, subnet: None, node: None }).full_script(),
+        packet_checks::connection_limit(Family::V4),
+        packet_checks::dns_limit(Family::V4),
+    ];
+    if scope == NetworkScope::All {
+        parts.extend([packet_checks::source_checks(range, SpoofingPolicy::Drop), packet_checks::overlay_checks(range)]);
+    }
+    parts.concat()
 }
 
 fn devices() -> std::io::Result<Vec<Finding>> {
@@ -78,17 +100,15 @@ fn nftables(nft: Option<PathBuf>, rules: &str) -> Finding {
         return Finding::failed(NFTABLES, "nft was not found in PATH", "install the package nftables");
     };
     match load(&nft, rules) {
-        Ok(output) if output.status.success() => {
-            Finding::passed(NFTABLES, "rules with NAT and conntrack can be loaded")
-        }
+        Ok(output) if output.status.success() => Finding::passed(NFTABLES, "the agent's rules can be loaded"),
         Ok(output) if output.status.code().is_none() => Finding::untested(NFTABLES, "nft was killed"),
         Ok(output) => {
             let errors = String::from_utf8_lossy(&output.stderr);
-            let lines: Vec<&str> = errors.lines().take(2).map(str::trim).collect();
+            let lines: Vec<&str> = errors.lines().take(2).map(str::trim).filter(|line| !line.is_empty()).collect();
             let modules =
                 "nf_tables nft_chain_nat nft_nat nft_masq nft_ct nft_fib_ipv4 nft_limit nft_numgen nft_reject_ipv4";
             let message = format!("nft cannot load rules: {}", lines.join(": "));
-            Finding::failed(NFTABLES, message, format!("`modprobe -a {modules}`; {MODULES_HINT}"))
+            Finding::failed(NFTABLES, message, format!("{VERSIONS_HINT}; `modprobe -a {modules}`; {MODULES_HINT}"))
         }
         Err(error) => Finding::untested(NFTABLES, error),
     }
@@ -127,5 +147,16 @@ mod tests {
         for finding in findings.await {
             assert!(finding.is_failure() && finding.remedy.contains(remedy), "{finding:?}");
         }
+    }
+
+    /// nft 0.9.8 loads simple rules, but no map whose values are an address and a port.
+    #[tokio::test]
+    async fn nft_that_rejects_the_real_rules_fails_the_check() {
+        let directory = tempfile::tempdir().unwrap();
+        let create = r#"printf '#!/bin/sh\n! grep ": ipv4_addr . inet_service"' > nft; chmod +x nft"#;
+        assert!(Command::new("sh").args(["-c", create]).current_dir(&directory).status().unwrap().success());
+        let findings = check(NetworkScope::Rules, Some(directory.path().join("nft"))).await;
+        let remedy = if nix::unistd::geteuid().is_root() { "nft 1.0.2" } else { "root" };
+        assert!(findings[0].is_failure() && findings[0].remedy.contains(remedy), "{findings:?}");
     }
 }

@@ -133,6 +133,16 @@ pub fn traversed(first: &FilterChain, table: &Value) -> Vec<(FilterChain, Value)
     traversed
 }
 
+/// Returns our rules in the table of `first`, by chain, however those chains are reached.
+pub fn own_rules(first: &FilterChain, table: &Value) -> Vec<(FilterChain, Value)> {
+    let mut by_chain = BTreeMap::<&str, Vec<Value>>::new();
+    for rule in entries(table, "rule").filter(|rule| COMMENTS.iter().any(|comment| rule["comment"] == *comment)) {
+        by_chain.entry(rule["chain"].as_str().unwrap_or_default()).or_default().push(json!({"rule": rule}));
+    }
+    let chain = |name: &str| FilterChain { name: name.to_owned(), drops: false, ..first.clone() };
+    by_chain.into_iter().map(|(name, rules)| (chain(name), json!({"nftables": rules}))).collect()
+}
+
 /// Returns the target of an unconditional `jump` or `goto`.
 fn unconditional_target(rule: &Value) -> Option<&str> {
     let mut statements = statements(rule).filter(|(name, _)| !matches!(name.as_str(), "counter" | "log"));
