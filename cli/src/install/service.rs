@@ -193,7 +193,15 @@ mod tests {
             unit.lines().filter_map(|line| line.strip_prefix("After=")).collect::<Vec<_>>().join(" ")
         };
         assert!(after(Role::Server).contains("time-sync.target"));
-        for unit in ["time-sync.target", "network.target", "xebec-server.service", "containerd.service"] {
+        for unit in [
+            "time-sync.target",
+            "network.target",
+            "xebec-server.service",
+            "containerd.service",
+            "remote-fs.target",
+            "open-iscsi.service",
+            "iscsid.service",
+        ] {
             assert!(after(Role::Agent).split(' ').any(|other| other == unit), "{unit}");
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::StreamExt;
 use xebec_node_host::files;
+use xebec_proto::causes::chain;
 use zbus::proxy::{Builder, CacheProperties, Proxy, SignalStream};
 use zbus::{Connection, OwnedFd};
 
@@ -15,8 +16,13 @@ use super::ShutdownInhibitor;
 /// Timeout for a response, and for logind to reload its configuration.
 const LOGIND_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The drop-in that raises logind's maximum shutdown delay, which is five seconds by default.
-pub(crate) const DROP_IN: &str = "/etc/systemd/logind.conf.d/99-xebec.conf";
+/// The drop-in that raises logind's maximum shutdown delay, which is five seconds by default. The last name wins, and
+/// unattended-upgrades installs one that starts with its own.
+pub(crate) const DROP_IN: &str = "/etc/systemd/logind.conf.d/zz-xebec.conf";
+/// Its name in earlier releases.
+const OLD_DROP_IN: &str = "/etc/systemd/logind.conf.d/99-xebec.conf";
+/// The limit that unattended-upgrades needs, which the drop-in must not lower if that is installed later.
+const MIN_DELAY_SECONDS: u64 = 30;
 const SIGHUP: i32 = 1;
 
 /// An error that prevents delaying shutdowns for this node's pods.
@@ -112,7 +118,10 @@ impl Manager {
 #[async_trait]
 impl ShutdownInhibitor for Logind {
     async fn inhibit(&mut self, max_delay: Duration) -> Result<Box<dyn Send>, LogindError> {
-        self.manager.raise_max_delay(max_delay).await?;
+        // A short delay is better than none: the pods get the rest of their time when the agent's service stops.
+        if let Err(error) = self.manager.raise_max_delay(max_delay).await {
+            tracing::warn!(error = chain(&error), "other services may stop before the pods have");
+        }
         let arguments = ("shutdown", "xebec", "pods of this node are to end in time", "delay");
         let lock: OwnedFd =
             with_timeout("take a shutdown inhibitor lock", self.manager.proxy.call("Inhibit", &arguments)).await?;
@@ -140,11 +149,18 @@ fn write_drop_in(path: &Path, max_delay: Duration) -> std::io::Result<()> {
     if let Some(dir) = path.parent() {
         std::fs::create_dir_all(dir)?;
     }
-    std::fs::write(path, format!("# Made by xebec agent.\n[Login]\nInhibitDelayMaxSec={}\n", max_delay.as_secs() + 1))
+    std::fs::write(
+        path,
+        format!(
+            "# Made by xebec agent.\n[Login]\nInhibitDelayMaxSec={}\n",
+            MIN_DELAY_SECONDS.max(max_delay.as_secs() + 1)
+        ),
+    )
 }
 
 /// Removes the drop-in. logind applies that when it next starts.
 pub(crate) fn remove_drop_in() -> std::io::Result<()> {
+    files::remove(Path::new(OLD_DROP_IN))?;
     files::remove(Path::new(DROP_IN))
 }
 
@@ -159,5 +175,10 @@ mod tests {
         write_drop_in(&path, Duration::from_millis(37_500)).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.ends_with("[Login]\nInhibitDelayMaxSec=38\n"), "{text}");
+    }
+
+    #[test]
+    fn drop_in_is_applied_after_that_of_unattended_upgrades() {
+        assert!(Path::new(DROP_IN).file_name().unwrap() > "unattended-upgrades-logind-maxdelay.conf");
     }
 }
