@@ -140,6 +140,7 @@ pub trait Admission: Send + Sync {
 pub fn plugins(cache: &Arc<Cache>, toleration: Duration) -> Vec<Arc<dyn Admission>> {
     vec![
         Arc::new(NamespaceLifecycle::new(cache.clone())),
+        Arc::new(builtin::cluster_settings::ClusterSettings),
         Arc::new(LimitRanger::new(cache.clone())),
         Arc::new(ServiceAccount::new(cache.clone())),
         Arc::new(PodSecurity::new(cache.clone())),

@@ -4,6 +4,7 @@ pub(super) mod advice;
 pub(super) mod certificate_requester;
 pub(super) mod certificate_signers;
 pub(super) mod claim_resize;
+pub(super) mod cluster_settings;
 pub(super) mod default_class;
 pub(super) mod default_tolerations;
 pub(super) mod device_admin;
