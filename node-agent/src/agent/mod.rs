@@ -50,6 +50,7 @@ use crate::pods::{AdoptError, Pods, adopt};
 use crate::resources::devices::Registrar;
 use crate::shutdown::{Shutdown, ShutdownDelays};
 use crate::stats::VolumeMeter;
+use crate::volumes::LocalVolumes;
 use crate::volumes::csi::{Csi, CsiError};
 
 /// Why the agent failed to start.
@@ -252,9 +253,12 @@ fn prepare(config: &AgentConfig) -> Result<(), AgentError> {
     let layout = Layout::new(&config.data_dir);
     let subdirs =
         [layout.images(), layout.pods(), layout.local_volumes(), layout.logs(), layout.exec(), layout.seccomp()];
-    for path in [config.data_dir.clone()].into_iter().chain(subdirs) {
+    for path in [config.data_dir.clone()].into_iter().chain(subdirs.into_iter().filter(|path| !path.is_symlink())) {
         let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
         created.map_err(|source| AgentError::Prepare { path, source })?;
+    }
+    if let Err(error) = LocalVolumes::new(&layout.local_volumes()).record_existing() {
+        tracing::warn!(%error, "failed to record which local volumes exist");
     }
     Ok(())
 }

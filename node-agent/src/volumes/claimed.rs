@@ -6,7 +6,7 @@
 
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use cap_std::ambient_authority;
@@ -14,7 +14,7 @@ use cap_std::fs::Dir;
 use k8s_openapi::api::core::v1::PodSpec;
 use xebec_node_plan::storage::volumes::{VolumeLocation, is_plain_name};
 
-use super::{VolumeError, VolumeRoots, host_path, ownership, unmount_below};
+use super::{LocalVolumes, VolumeError, VolumeRoots, host_path, ownership, unmount_below};
 use crate::linux::removal::remove_entry;
 
 /// Creates the symlink from the pod's volume `volume` to the location of its files.
@@ -28,7 +28,7 @@ pub(super) fn prepare(
     let target = match location {
         VolumeLocation::Kept(name) => {
             let path = node.kept.join(name);
-            ensure_local_path_dir(&path).map_err(io_error("create", &path, volume))?
+            LocalVolumes::new(node.kept).open(name, link.is_symlink()).map_err(io_error("open", &path, volume))?
         }
         // The CSI driver has published it there.
         VolumeLocation::Driver { name, is_block } => node.drivers.target(node.uid, name, *is_block),
@@ -49,15 +49,6 @@ pub(super) fn prepare(
         apply_fs_group(&target, spec).map_err(io_error("change the group of", &target, volume))?;
     }
     ensure_symlink(link, &target).map_err(io_error("link", link, volume))
-}
-
-/// Creates the directory when the first pod uses it. It is world-writable, so that containers can write as any user.
-fn ensure_local_path_dir(path: &Path) -> io::Result<PathBuf> {
-    if !path.exists() {
-        std::fs::create_dir_all(path)?;
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o777))?;
-    }
-    path.canonicalize()
 }
 
 /// Applies the pod's `fsGroup`, if it has one, to the files of a volume. Blocking.
@@ -82,6 +73,7 @@ pub fn remove_local_path_volume(local_path_dir: &Path, name: &str) -> Result<(),
     if !is_plain_name(name) {
         return Err(VolumeError::Path { volume: name.to_owned(), path: path.display().to_string() });
     }
+    LocalVolumes::new(local_path_dir).forget(name).map_err(io_error("remove", &path, name))?;
     let parent = match Dir::open_ambient_dir(local_path_dir, ambient_authority()) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(io_error("open", local_path_dir, name))?,

@@ -12,6 +12,7 @@ mod env_files;
 mod host_path;
 mod huge_pages;
 mod kubelet_paths;
+mod local_volumes;
 mod mounts;
 pub mod nfs;
 mod ownership;
@@ -31,6 +32,7 @@ use huge_pages::mount_huge_pages;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
 pub use kubelet_paths::unexpose_all;
 pub(crate) use kubelet_paths::{exposed_paths, restore_exposed};
+pub(crate) use local_volumes::LocalVolumes;
 pub(crate) use mounts::make_private;
 #[cfg(test)]
 pub(crate) use mounts::tests::in_mount_namespace;

@@ -1,6 +1,7 @@
 //! Data that a pod writes to a PersistentVolumeClaim is visible to its replacement pod, and is removed from the node
 //! when the claim is deleted.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -48,6 +49,8 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     let kubelet_pod_dir = data_dir.join("kubelet/pods").join(uid);
     let ledger = kubelet_pod_dir.join("volumes/kubernetes.io~local-volume").join(&volume).join("ledger");
     ensure!(ledger.exists(), "{} does not exist", ledger.display());
+    check_missing_directory(&client, &second, &volume_dirs[0])?;
+
     client.run(&["delete", "deployment", "ledger", "-n", NAMESPACE])?;
     client.run(&["delete", "persistentvolumeclaim", "ledger", "-n", NAMESPACE])?;
     wait::until("the volume to be deleted with its claim", VOLUME_TIMEOUT, || {
@@ -60,6 +63,21 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
         );
         Ok(())
     })
+}
+
+/// The replacement of `pod` waits while the volume's directory is missing, and then continues with its data.
+fn check_missing_directory(client: &Client, pod: &str, directory: &Path) -> Result<()> {
+    let hidden = directory.with_extension("hidden");
+    std::fs::rename(directory, &hidden)?;
+    client.run(&["delete", "pod", pod, "-n", NAMESPACE])?;
+    wait::until("an event about the missing directory", VOLUME_TIMEOUT, || {
+        let events = client.run(&["get", "events", "-n", NAMESPACE])?;
+        ensure!(events.contains("existed before and is missing"), "no such event");
+        Ok(())
+    })?;
+    ensure!(!directory.exists(), "an empty volume was created");
+    std::fs::rename(hidden, directory)?;
+    wait_for_ledger(client, 3).map(drop)
 }
 
 /// Waits until the ledger has `line_count` lines, and returns the name of the current pod.

@@ -36,7 +36,7 @@ const MASTER_ENTRIES: [&str; 10] = [
 const MASTER_MARKERS: [&str; 1] = ["master.json"];
 /// The entries that an agent creates, in addition to its saved state files.
 const AGENT_ENTRIES: &[&str] =
-    &["copied", "exec", "images", "kubelet", "logs", "pods", "runtime", "seccomp", "storage"];
+    &["copied", "exec", "images", "kubelet", "logs", "pods", "runtime", "seccomp", "storage", "storage.known"];
 /// Marks an agent's data directory: it has joined, or its containerd has run.
 const AGENT_MARKERS: [&str; 2] = ["containerd", "pki"];
 
