@@ -92,6 +92,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failures::quorum_loss", run: failures::quorum_loss::run },
     Scenario { name: "failures::masters_restarted", run: failures::masters_restarted::run },
     Scenario { name: "operations::rolling_restart", run: operations::rolling_restart::run },
+    Scenario { name: "security::missing_settings", run: security::missing_settings::run },
+    Scenario { name: "operations::agent_restarts", run: operations::agent_restarts::run },
     Scenario { name: "operations::pod_churn", run: operations::pod_churn::run },
     Scenario { name: "operations::ordinary_events", run: operations::ordinary_events::run },
     Scenario { name: "failures::worker_lost", run: failures::worker_lost::run },

@@ -2,6 +2,7 @@
 //! report replaces the previous one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -27,6 +28,7 @@ pub struct Uplink {
     events: Arc<Mutex<EventBudget>>,
     changed: watch::Sender<()>,
     requested_usage: watch::Sender<RequestedUsage>,
+    has_reached_master: Arc<AtomicBool>,
     pub(crate) token_rotation: TokenRotation,
 }
 
@@ -37,6 +39,7 @@ impl Default for Uplink {
             events: Arc::default(),
             changed: watch::Sender::new(()),
             requested_usage: watch::Sender::default(),
+            has_reached_master: Arc::default(),
             token_rotation: TokenRotation::default(),
         }
     }
@@ -237,7 +240,13 @@ impl Uplink {
 
     /// Records that a full network snapshot is starting. No pod gets a network until it is programmed.
     pub(crate) fn network_snapshot_started(&self) {
+        self.has_reached_master.store(true, Ordering::Relaxed);
         self.lock().start_network_snapshot();
+    }
+
+    /// Whether any master has begun to send the cluster's state to this agent.
+    pub fn has_reached_master(&self) -> bool {
+        self.has_reached_master.load(Ordering::Relaxed)
     }
 
     /// Records a network change received from the masters.

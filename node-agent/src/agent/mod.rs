@@ -45,7 +45,7 @@ use crate::linux::mount_table::MOUNTINFO;
 use crate::linux::system::node_size;
 use crate::node::Node;
 use crate::node_info::host_check::HostMonitor;
-use crate::node_info::node_object;
+use crate::node_info::{RestartGrace, has_run_since_boot, node_object};
 use crate::pods::{AdoptError, Pods, adopt};
 use crate::resources::devices::Registrar;
 use crate::shutdown::{Shutdown, ShutdownDelays};
@@ -187,6 +187,7 @@ impl Agent {
         let shared_at = port.filter(|_| shares).map(|port| SocketAddr::new(node.config.node_address, port));
         let device_plugins = Registrar::open(&node.config, node.devices.clone())?;
         let pods = Pods::new(node.clone(), images.generation());
+        let restart = RestartGrace::new(has_run_since_boot(&node.config.data_dir));
         let adopted = adopt(&node, &pods).await?;
         tracing::info!(adopted, version, "agent started");
         let reclaimer = subsystems::image_gc(&node, pods.clone());
@@ -206,7 +207,7 @@ impl Agent {
                 pods.clone(),
                 meter,
                 evictor.pressures(),
-                host,
+                (host, restart),
                 stop.clone(),
             )),
             tokio::spawn(subsystems::measure_volumes(&node, volumes, pods.clone(), stop.clone())),

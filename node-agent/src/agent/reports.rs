@@ -20,8 +20,8 @@ use crate::node::Node;
 use crate::node_info::host_check::HostMonitor;
 use crate::node_info::node_ref;
 use crate::node_info::{
-    Health, RuntimeHealth, apply_unrepaired_limits, conditions, encryption_condition, network_condition, node_images,
-    shared_images,
+    Health, RestartGrace, RuntimeHealth, apply_unrepaired_limits, conditions, encryption_condition, network_condition,
+    node_images, shared_images,
 };
 use crate::pods::Pods;
 use crate::stats::UsageMeter;
@@ -39,7 +39,7 @@ pub(super) async fn watch_health(
     pods: Pods,
     mut meter: UsageMeter,
     pressures: watch::Receiver<PressureConditions>,
-    host: HostMonitor,
+    (host, mut restart): (HostMonitor, RestartGrace),
     stop: CancellationToken,
 ) {
     let (mut last, mut round): (Vec<NodeCondition>, u32) = (Vec::new(), 0);
@@ -74,6 +74,7 @@ pub(super) async fn watch_health(
         report_missing_v6(&node, &node_ref, &mut missing_v6);
         current.push(network_condition(blocked.borrow().as_deref(), &last, now()));
         current.extend(encryption.borrow().iter().map(|state| encryption_condition(state, &last, now())));
+        restart.apply(&mut current, node.uplink.has_reached_master(), Instant::now());
         last = current;
         node.uplink.conditions(&last);
         let measured = (round.is_multiple_of(USAGE_EVERY_N_CHECKS) || meter.are_details_pending())

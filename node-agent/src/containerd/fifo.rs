@@ -15,6 +15,8 @@ use super::runtime::RuntimeError;
 
 /// Maximum bytes per read.
 const CHUNK_SIZE: usize = 16 * 1024;
+/// The default of `fs.pipe-max-size`.
+const LARGE_PIPE_BYTES: i32 = 1 << 20;
 /// The shim may still be copying output after the process has exited. Draining ends after this long without data.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(20);
 
@@ -39,6 +41,13 @@ impl Fifo {
         let receiver = pipe::OpenOptions::new().read_write(true).open_receiver(path);
         let receiver = receiver.map_err(|source| failed("open FIFO", path, source))?;
         Ok(Fifo { receiver, buffer: Vec::new() })
+    }
+
+    /// Makes room for the output of a busy container while its reader is being replaced. Only queued data uses memory.
+    pub(crate) fn enlarge(&self) {
+        if let Err(error) = nix::fcntl::fcntl(&self.receiver, nix::fcntl::FcntlArg::F_SETPIPE_SZ(LARGE_PIPE_BYTES)) {
+            tracing::debug!(%error, "failed to enlarge a pipe");
+        }
     }
 
     /// Waits for data. No buffer is held while waiting, because a node has hundreds of pipes and most are idle.

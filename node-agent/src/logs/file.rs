@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use xebec_node_host::files;
@@ -32,7 +32,7 @@ impl Default for Rotation {
 pub struct LogFile {
     path: PathBuf,
     file: File,
-    size: u64,
+    inode: u64,
     rotation: Rotation,
 }
 
@@ -43,17 +43,24 @@ impl LogFile {
             std::fs::create_dir_all(directory)?;
         }
         let file = append(path)?;
-        let size = file.metadata()?.len();
-        Ok(LogFile { path: path.to_owned(), file, size, rotation })
+        let inode = file.metadata()?.ino();
+        Ok(LogFile { path: path.to_owned(), file, inode, rotation })
     }
 
-    /// Appends complete records.
+    /// Appends complete records. Another process may have deleted, rotated or truncated the file.
     pub fn write(&mut self, records: &[u8]) -> io::Result<()> {
-        if self.size > 0 && self.size + records.len() as u64 > self.rotation.largest {
+        let size = match std::fs::symlink_metadata(&self.path) {
+            Ok(current) if current.ino() == self.inode => current.len(),
+            _ => self.reopen().and_then(|()| self.file.metadata())?.len(),
+        };
+        if size > 0 && size + records.len() as u64 > self.rotation.largest {
             self.rotate()?;
         }
-        self.file.write_all(records)?;
-        self.size += records.len() as u64;
+        self.file.write_all(records)
+    }
+
+    fn reopen(&mut self) -> io::Result<()> {
+        *self = LogFile::open(&self.path, self.rotation)?;
         Ok(())
     }
 
@@ -65,9 +72,7 @@ impl LogFile {
         // An earlier configuration may have retained more files.
         (retained + 1..Rotation::MAX_FILES).for_each(|number| remove(&rotated_path(&self.path, number)));
         rename(&self.path, &rotated_path(&self.path, 1))?;
-        self.file = append(&self.path)?;
-        self.size = 0;
-        Ok(())
+        self.reopen()
     }
 }
 
@@ -124,5 +129,22 @@ mod tests {
         };
         assert_eq!(write(5), "45678");
         assert_eq!(write(2), "78", "lowering the limit removes older files");
+    }
+
+    #[test]
+    fn deleted_or_moved_file_is_reopened() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("pod/0.log");
+        let mut log = LogFile::open(&path, Rotation::default()).unwrap();
+        let mut check = |text: &str| {
+            log.write(text.as_bytes()).unwrap();
+            assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
+        };
+        std::fs::remove_file(&path).unwrap();
+        check("deleted");
+        std::fs::rename(&path, path.with_extension("old")).unwrap();
+        check("moved");
+        std::fs::remove_dir_all(directory.path().join("pod")).unwrap();
+        check("directory deleted");
     }
 }

@@ -5,9 +5,11 @@
 //!                       └─ progress ─▶ Reader (follow)
 //! ```
 
+mod copy_job;
 mod file;
 mod pump;
 mod reader;
+mod standby;
 mod store;
 mod tail;
 mod var_log;
@@ -15,6 +17,7 @@ mod var_log;
 pub use file::{LogFile, Rotation};
 pub use pump::Pump;
 pub use reader::{LogOptions, LogReader};
+pub use standby::copy_without_agent;
 pub use store::{Chunk, LogKey, LogProgress, LogStore};
 pub use tail::tail;
 pub(crate) use var_log::{VAR_LOG, remove_var_log_links};

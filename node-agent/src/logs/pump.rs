@@ -5,7 +5,7 @@
 //! task loses at most an unfinished line.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use xebec_node_host::shares::FairScheduler;
 use xebec_node_plan::container::logline::{LineSplitter, Stream, write};
 
+use super::copy_job::CopyJob;
 use super::file::{LogFile, Rotation};
 use super::store::{LogKey, LogSource, LogStore};
 use crate::containerd::{Fifo, RuntimeError, make_fifo};
@@ -26,6 +27,7 @@ const MAX_DRAIN_BYTES: usize = 4 << 20;
 pub struct Pump {
     ended: oneshot::Sender<()>,
     task: JoinHandle<()>,
+    job_file: PathBuf,
 }
 
 impl Pump {
@@ -39,9 +41,19 @@ impl Pump {
     ) -> Result<Pump, RuntimeError> {
         make_fifo(stdout)?;
         make_fifo(stderr)?;
-        let (stdout, stderr) = (Fifo::open(stdout)?, Fifo::open(stderr)?);
+        let job = CopyJob::new(key, rotation, stdout, stderr);
+        job.save();
+        Pump::resume(logs, job)
+    }
+
+    /// Starts copying from FIFOs that exist.
+    pub(super) fn resume(logs: &LogStore, job: CopyJob) -> Result<Pump, RuntimeError> {
+        let key = job.key();
+        let (stdout, stderr) = (Fifo::open(&job.stdout)?, Fifo::open(&job.stderr)?);
+        stdout.enlarge();
+        stderr.enlarge();
         let path = logs.path(&key);
-        let file = LogFile::open(&path, rotation);
+        let file = LogFile::open(&path, job.rotation());
         let file = file.map_err(|source| RuntimeError::Io { operation: "open log", path, source })?;
         let source = logs.open_source(&key);
         let (ended, end) = oneshot::channel();
@@ -52,7 +64,13 @@ impl Pump {
             work.run(end).await;
             logs.close_source(&key, &source);
         });
-        Ok(Pump { ended, task })
+        Ok(Pump { ended, task, job_file: job.file() })
+    }
+
+    /// Leaves the rest of the output to another process, and waits until all that was read is written.
+    pub(super) async fn stop(self) {
+        drop(self.ended);
+        self.task.await.ok();
     }
 
     /// Writes the remaining output after the container has exited.
@@ -62,6 +80,8 @@ impl Pump {
         if let Err(error) = self.task.await {
             tracing::warn!(%error, "log copy task failed");
         }
+        // Otherwise it is removed with the pod.
+        std::fs::remove_file(self.job_file).ok();
     }
 }
 
@@ -206,7 +226,7 @@ mod tests {
         let sink = LogSink::new(LogFile::open(&logs.path(&key), Rotation::default()).unwrap(), logs.open_source(&key));
         let work = PumpTask { stdout, stderr, sink, turns: logs.writers.clone(), pod: pod.to_owned() };
         let (ended, end) = oneshot::channel();
-        (Pump { ended, task: tokio::spawn(work.run(end)) }, key)
+        (Pump { ended, task: tokio::spawn(work.run(end)), job_file: PathBuf::new() }, key)
     }
 
     async fn until_stderr(output: &mut tokio::sync::broadcast::Receiver<crate::logs::Chunk>) {

@@ -100,6 +100,9 @@ impl LogReader {
 
     fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
         loop {
+            if self.current.is_none() && self.pending_files.is_empty() {
+                self.rotated()?;
+            }
             if self.current.is_none() && !self.open_next()? {
                 return Ok(None);
             }
@@ -124,10 +127,11 @@ impl LogReader {
     /// Called at the end of the newest known file. Returns whether it has been rotated since, so that a newer file must
     /// be read.
     fn rotated(&mut self) -> io::Result<bool> {
-        let Some(reader) = &self.current else { return Ok(false) };
-        let current_inode = reader.get_ref().metadata()?.ino();
+        // There is no current file if the log had been deleted when it was opened.
+        let current = self.current.as_ref().map(|reader| reader.get_ref().metadata()).transpose()?;
+        let current_inode = current.map(|current| current.ino());
         match std::fs::metadata(&self.path) {
-            Ok(newest) if newest.ino() != current_inode => {
+            Ok(newest) if Some(newest.ino()) != current_inode => {
                 self.pending_files.push_back(self.path.clone());
                 Ok(true)
             }

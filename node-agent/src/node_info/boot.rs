@@ -23,6 +23,12 @@ pub(crate) fn record_boot_id(name: &str, data_dir: &Path, uplink: &Uplink) -> bo
     has_rebooted
 }
 
+/// Whether an agent has run here since the machine booted. Must precede [`record_boot_id`].
+pub(crate) fn has_run_since_boot(data_dir: &Path) -> bool {
+    let saved = Saved::<String>::load(data_dir, "boot-id.json");
+    saved.is_ok_and(|saved| !saved.value().is_empty() && *saved.value() == boot_id())
+}
+
 /// Saves `id` and returns whether it has changed. An unknown ID, current or previous, does not count as a reboot.
 fn replace_boot_id(data_dir: &Path, id: &str) -> Result<bool, SaveError> {
     if id.is_empty() {

@@ -3,4 +3,5 @@
 pub(crate) mod bad_join_token;
 pub(crate) mod ca_rotation;
 pub(crate) mod certificate_renewal;
+pub(crate) mod missing_settings;
 pub(crate) mod pod_certificates;

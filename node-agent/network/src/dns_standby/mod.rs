@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! agent ── sockets, settings ──▶ standby: sleeps, and holds no records
+//! agent sends no heartbeat ────▶ standby: answers until the next one
 //! agent exits or is killed ────▶ standby: loads the saved records and answers
 //! next agent ◀───── sockets ──── standby, at <data dir>/dns/standby.sock
 //! next agent starts a standby, which takes over that path; the previous one sees that, finishes its queries and exits
@@ -19,6 +20,7 @@
 
 mod owner;
 mod process;
+mod side_task;
 mod sockets;
 #[cfg(test)]
 mod tests;
@@ -26,11 +28,13 @@ mod tests;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
 pub use owner::{InheritedSockets, Owner};
-pub use process::run_standby;
+pub use process::{run_standby, run_standby_with};
 use serde::{Deserialize, Serialize};
+pub use side_task::SideTask;
 use xebec_node_plan::network::dns::Zone;
 
 use crate::dns::{NameServer, Resolvers};
@@ -43,6 +47,8 @@ pub const STANDBY_COMMAND: &str = "dns-standby";
 const READY: u8 = b'R';
 /// Sent by the standby once it answers queries.
 const SERVING: u8 = b'S';
+/// Interval between the bytes with which an agent shows its standby that it is not frozen.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Returns the directory with the standby's socket and log.
 fn directory(data_dir: &Path) -> PathBuf {

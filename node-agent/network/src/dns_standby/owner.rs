@@ -24,7 +24,7 @@ use xebec_node_plan::network::addresses::NodeV6;
 use xebec_node_plan::network::dns::{LISTEN, LISTEN_V6};
 
 use super::sockets::{self, Sockets};
-use super::{STANDBY_COMMAND, Settings, directory, socket_path};
+use super::{HEARTBEAT_INTERVAL, STANDBY_COMMAND, Settings, directory, socket_path};
 use crate::KnownNames;
 use crate::dns::NameServer;
 
@@ -143,10 +143,15 @@ impl Owner {
     }
 }
 
-/// Waits for the standby to exit. Never returns if there is none.
+/// Sends heartbeats until the standby exits. Never returns if there is none.
 async fn wait_for_exit(standby: &mut Option<Standby>) {
     let Some(running) = standby else { return std::future::pending().await };
-    let status = running.process.wait().await;
+    let status = loop {
+        running.control.try_write(&[0]).ok();
+        if let Ok(status) = timeout(HEARTBEAT_INTERVAL, running.process.wait()).await {
+            break status;
+        }
+    };
     tracing::warn!(?status, "the DNS standby exited; restarting it");
     *standby = None;
 }

@@ -51,7 +51,8 @@ impl Node {
         let (mut control, standby_end) = UnixStream::pair().unwrap();
         let standby_end = standby_end.into_std().unwrap();
         standby_end.set_nonblocking(false).unwrap();
-        let standby = tokio::task::spawn_blocking(move || stand_by(&standby_end, || true).unwrap());
+        let standby =
+            tokio::task::spawn_blocking(move || stand_by(&standby_end, |_, _| Box::pin(async {}), || true).unwrap());
         configure(&mut control, &self.settings, &sockets).await.unwrap();
         (control, standby)
     }
@@ -104,5 +105,18 @@ async fn the_standby_frees_the_port_for_an_agent_of_an_older_version() {
     let (server, standby) = node.kill_first_agent().await;
     assert_eq!(response_code(server, SERVICE_NAME).await, ResponseCode::NoError);
     let _older_agent: TcpListener = node.agent_port.listen(16).unwrap();
+    wait_for_exit(standby).await;
+}
+
+#[tokio::test]
+async fn the_standby_answers_for_a_frozen_agent() {
+    let node = Node::new();
+    let sockets = Sockets::bind((Ipv4Addr::LOCALHOST, 0).into()).await.unwrap();
+    let server = sockets.address;
+    let (silent_agent, standby) = node.start_standby(vec![sockets]).await;
+    assert_eq!(response_code(server, SERVICE_NAME).await, ResponseCode::NoError);
+    drop(silent_agent);
+    assert_eq!(response_code(server, SERVICE_NAME).await, ResponseCode::NoError);
+    std::fs::remove_dir_all(directory(&node.settings.data_dir)).unwrap();
     wait_for_exit(standby).await;
 }
