@@ -33,9 +33,6 @@ mod connect;
 
 pub mod dns;
 
-#[cfg(feature = "fuzzing")]
-#[doc(hidden)]
-pub mod fuzzing;
 mod state;
 mod status;
 mod view;
@@ -44,6 +41,9 @@ mod links;
 mod nftables;
 
 mod abusive_pods;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 pub mod host_networks;
 mod programmer;
 pub mod uninstall;

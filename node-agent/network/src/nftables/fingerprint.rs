@@ -16,8 +16,6 @@ use crate::netlink::wire::{attribute, attributes, encode_text};
 
 const TABLE_FLAGS: u16 = 2;
 const DORMANT: i32 = 1;
-const CHAIN_NAME: u16 = 3;
-const CHAIN_POLICY: u16 = 5;
 const SET_FLAGS: u16 = 3;
 const IGNORED_SETS: i32 = libc::NFT_SET_ANONYMOUS | libc::NFT_SET_TIMEOUT | libc::NFT_SET_EVAL;
 
@@ -67,7 +65,7 @@ fn read_table(kernel: &RawNetlinkSocket, family: &str, table: &str) -> io::Resul
     each(nft::GET_TABLE, &[], &mut |table| flags = number(table, TABLE_FLAGS))?;
     let Some(flags) = flags else { return Ok(sum) };
     sum.add(flags & DORMANT);
-    each(nft::GET_CHAIN, &[], &mut |chain| sum.add((name(chain, CHAIN_NAME), number(chain, CHAIN_POLICY))))?;
+    each(nft::GET_CHAIN, &[], &mut |chain| sum.add((name(chain, nft::CHAIN_NAME), number(chain, nft::CHAIN_POLICY))))?;
     each(nft::GET_RULE, &[], &mut |rule| sum.add_rule(rule))?;
     let mut sets = Vec::new();
     each(nft::GET_SET, &[], &mut |set| {

@@ -99,7 +99,10 @@ async fn allow_traffic(
     inserted: &mut Vec<String>,
 ) -> Result<(), NetworkError> {
     let mut failures = 0;
-    for first in chains(&list(&["-j", "list", "chains"]).await?, traffic) {
+    let listed = blocking(foreign_rules::base_chains).await;
+    let listed =
+        listed.map_err(|source| NetworkError::Io { operation: "list the chains of", path: "nftables".into(), source });
+    for first in chains(&listed?, traffic) {
         for _ in 0..MAX_CHANGES {
             match change_one_chain(shared, &first, traffic, inserted).await {
                 Ok(true) => {}

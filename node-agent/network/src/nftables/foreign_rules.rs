@@ -14,6 +14,8 @@ use crate::netlink::wire::{
     ACKNOWLEDGE, REQUEST, attribute, bytes_at, encode, encode_text, message, nest, nested, text,
 };
 
+const CHAIN_HOOK: u16 = 4;
+const HOOK_NUMBER: u16 = 1;
 const RULE_POSITION: u16 = 6;
 const LIST_ELEMENT: u16 = 1;
 const EXTENSION_REVISION: u16 = 2;
@@ -26,12 +28,38 @@ const DATA_VALUE: u16 = 1;
 const VERDICT_CHAIN: u16 = 2;
 const BATCH_GENERATION: u16 = 1;
 
+/// Returns the input and forward chains in the shape of `nft -j list chains`.
+pub(super) fn base_chains() -> io::Result<Value> {
+    let kernel = open()?;
+    let mut chains = Vec::new();
+    for family in ["ip", "ip6", "inet"] {
+        kernel.query(&dump(nft::GET_CHAIN, family, &[]), |chain| {
+            let hook = match attribute(chain, CHAIN_HOOK).and_then(|hook| number(hook, HOOK_NUMBER)) {
+                Some(libc::NF_INET_LOCAL_IN) => "input",
+                Some(libc::NF_INET_FORWARD) => "forward",
+                _ => return,
+            };
+            let policy = if number(chain, nft::CHAIN_POLICY) == Some(libc::NF_DROP) { "drop" } else { "accept" };
+            chains.push(json!({"chain": {"family": family, "table": name(chain, nft::TABLE),
+                "name": name(chain, nft::CHAIN_NAME), "hook": hook, "policy": policy}}));
+        })?;
+    }
+    Ok(Value::from_iter([("nftables", chains)]))
+}
+
 /// Returns the rules of the chain's table in the shape of `nft -j -a list table`, without the operands of matches.
 /// A jump for all that arrives on `device` counts as unconditional: that is how firewalld selects an interface's zone.
 pub(crate) fn read(chain: &FilterChain, device: Option<&str>) -> io::Result<Value> {
-    let mut rules = Vec::new();
+    let mut rules = Vec::<Value>::new();
     let request = dump(nft::GET_RULE, &chain.family, &encode_text(nft::TABLE, &chain.table));
-    open()?.query(&request, |rule| rules.push(outline(rule, device)))?;
+    open()?.query(&request, |rule| {
+        let next = outline(rule, device);
+        // A block list can be thousands of rules with one outline.
+        let is_alike = |last: &Value| ["chain", "expr"].iter().all(|key| last["rule"][key] == next["rule"][key]);
+        if next["rule"]["comment"].is_string() || !rules.last().is_some_and(is_alike) {
+            rules.push(next);
+        }
+    })?;
     Ok(Value::from_iter([("nftables", rules)]))
 }
 

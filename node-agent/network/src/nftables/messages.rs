@@ -24,6 +24,8 @@ pub(super) const TABLE: u16 = 1;
 /// The attribute with the set name, in sets and in lists of their elements.
 pub(super) const SET: u16 = 2;
 pub(super) const ELEMENTS: u16 = 3;
+pub(super) const CHAIN_NAME: u16 = 3;
+pub(super) const CHAIN_POLICY: u16 = 5;
 pub(super) const RULE_CHAIN: u16 = 2;
 pub(super) const RULE_HANDLE: u16 = 3;
 pub(super) const RULE_EXPRESSIONS: u16 = 4;

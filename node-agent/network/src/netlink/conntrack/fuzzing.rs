@@ -4,7 +4,7 @@ use super::wire;
 use crate::netlink::wire::{Message, messages};
 
 /// Checks that each flow in a conntrack dump datagram can be deleted by one well-formed request.
-pub fn conntrack_dump(datagram: &[u8]) {
+pub(crate) fn conntrack_dump(datagram: &[u8]) {
     for message in messages(datagram) {
         let Message::Entry(entry) = message else { continue };
         wire::phase(entry);
