@@ -30,6 +30,7 @@ mod sim;
 mod upgrade;
 
 mod check;
+mod firewalls;
 mod release_check;
 mod vm;
 
@@ -98,6 +99,12 @@ enum Command {
     },
     /// Run the pod tests on crun and on containerd 1.7 and 2, which are built from source
     Runtimes(runtimes::Options),
+    /// Run the network tests with the nft, iptables, ufw and firewalld of Debian 11, 12 and 13
+    Firewalls {
+        /// Install packages without prompting
+        #[arg(long)]
+        yes: bool,
+    },
     /// Fuzz every decoder for a minute; installs cargo-fuzz and a nightly compiler if they are missing
     Fuzz {
         /// Fuzz only these targets
@@ -181,6 +188,7 @@ fn run(command: Command) -> Result<()> {
             };
             on_other_runtimes.and_then(|()| if fuzz { fuzz::run(&[], fuzz::DEFAULT_SECONDS) } else { Ok(()) })
         }
+        Command::Firewalls { yes } => firewalls::run(yes),
         Command::Runtimes(options) => runtimes::run(&options),
         Command::Fuzz { targets, seconds } => fuzz::run(&targets, seconds),
         Command::Fix => fix(),

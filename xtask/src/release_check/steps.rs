@@ -16,7 +16,8 @@ pub(super) struct CheckStep {
 
 #[derive(Debug)]
 enum Action {
-    Exports,
+    /// An xtask command that tests the working tree.
+    OnSource(&'static str),
     Scenarios,
     /// An xtask command that takes the binary.
     OnBinary(String),
@@ -31,8 +32,8 @@ impl CheckStep {
         let (arguments, flag, file) = match &self.action {
             Action::OnBinary(arguments) => (arguments, "--xebec", binary),
             Action::OnPackage(arguments) => (arguments, "--package", package),
-            Action::Exports => {
-                xtask.arg("exports");
+            Action::OnSource(arguments) => {
+                xtask.args(arguments.split(' '));
                 return Ok(xtask);
             }
             Action::Scenarios => {
@@ -61,7 +62,8 @@ pub(super) fn releases() -> Result<Vec<String>> {
 pub(super) fn all(releases: &[String]) -> Vec<CheckStep> {
     let step = |name: &str, action| CheckStep { name: name.to_owned(), action };
     let mut steps = vec![
-        step("exports", Action::Exports),
+        step("exports", Action::OnSource("exports")),
+        step("firewalls", Action::OnSource("firewalls --yes")),
         step("scenarios", Action::Scenarios),
         step("conformance", Action::OnBinary("conformance".to_owned())),
         step("runtimes", Action::OnBinary("runtimes".to_owned())),

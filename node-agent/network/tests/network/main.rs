@@ -13,6 +13,7 @@ mod fixture;
 mod guards;
 mod ip_families;
 mod other_software;
+mod packaged_firewalls;
 mod policies;
 mod repairs;
 mod services;

@@ -222,7 +222,7 @@ fn node_works_behind_nat() {
     // Stateless NAT, like a cloud gateway that translates packets before the node sees them.
     fixture.load_rules(
         1,
-        "table ip gateway {
+        "table ip cloud {
             chain in { type filter hook prerouting priority -500; ip daddr 192.0.2.1 ip daddr set 192.0.2.77; }
             chain out { type filter hook postrouting priority 500; oifname cable ip saddr set 192.0.2.1; }
         }",
