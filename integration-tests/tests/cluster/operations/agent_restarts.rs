@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use xebec_integration_tests::artifacts::BINARY_VARIABLE;
 use xebec_integration_tests::cli::Client;
 use xebec_integration_tests::cluster::Cluster;
@@ -51,7 +51,9 @@ fn restarts(cluster: &mut Cluster, client: &Client, address: SocketAddr) -> Resu
     let connect =
         |_| wait::until("the load balancer", TIMEOUT, || Ok(TcpStream::connect_timeout(&address, TIMEOUT / 60)?));
     let connections: Vec<TcpStream> = (0..6).map(connect).collect::<Result<_>>()?;
-    let before = client.get(&["node", &node])?;
+    // The version of the list, because that of a Node can be older than the history of a restarted master.
+    let nodes = format!("/api/v1/nodes?fieldSelector=metadata.name={node}");
+    let before: Value = serde_json::from_str(&client.run(&["get", "--raw", &nodes])?)?;
     let mut sent = 0;
     for restart in 0..RESTARTS {
         let mut request_on_each = || {
@@ -66,10 +68,11 @@ fn restarts(cluster: &mut Cluster, client: &Client, address: SocketAddr) -> Resu
         wait::until("the new agent", TIMEOUT, || client.run(&["exec", "echo", "--", "true"]))?;
         request_on_each()?;
     }
-    let version = before["metadata"]["resourceVersion"].as_str().context("the Node has no resourceVersion")?;
+    let version = before["metadata"]["resourceVersion"].as_str().context("the list has no resourceVersion")?;
     let history =
-        client.run(&["get", "--raw", &format!("/api/v1/nodes?watch=1&timeoutSeconds=1&resourceVersion={version}")])?;
-    ensure!(!history.contains("\"taints\"") && !history.contains("\"ERROR\""), "a node was tainted: {history}");
+        client.run(&["get", "--raw", &format!("{nodes}&watch=1&timeoutSeconds=1&resourceVersion={version}")])?;
+    ensure!(!history.contains("\"ERROR\""), "the watch failed: {history}");
+    ensure!(!history.contains("\"taints\""), "the node was tainted: {history}");
     eprintln!("  {RESTARTS} restarts: no taint, and {} connections stayed open", connections.len());
     Ok(())
 }
