@@ -4,6 +4,8 @@
 # The limit for each wait, in seconds. An emulated CPU on a busy host is very slow.
 TIMEOUT=300
 NODE_ADDRESS=192.0.2.10
+# Replaces the README's example, which is not in this machine's subnet.
+API_ADDRESS=192.0.2.100
 
 fail() {
     echo "$*" >&2
@@ -36,7 +38,7 @@ readme_line() {
 
 readme() {
     local line
-    line=$(readme_line "$1")
+    line=$(readme_line "$1" | sed -E "s/--api-address [^ ]+/--api-address $API_ADDRESS/")
     echo "\$ $line"
     bash -ec "$line"
 }
@@ -258,6 +260,22 @@ pods_run_again_after_a_power_cut() {
 
 synced_volume_data_survives_a_power_cut() {
     prints synced from_service synced
+}
+
+# The first name is that of unattended-upgrades' drop-in. The second overrides the agent's.
+shutdown_is_inhibited_beside_other_drop_ins() {
+    local name
+    mkdir -p /usr/lib/systemd/logind.conf.d
+    echo 'shutdown-grace-period: 60s' >>/etc/xebec/agent.yaml
+    for name in unattended-upgrades-logind-maxdelay:72 zzz:30; do
+        systemctl stop xebec-agent
+        printf '[Login]\nInhibitDelayMaxSec=30\n' >"/usr/lib/systemd/logind.conf.d/${name%:*}.conf"
+        systemctl restart systemd-logind
+        systemctl start xebec-agent
+        eventually sh -c 'systemd-inhibit --list | grep xebec'
+        prints "t ${name#*:}000000" busctl get-property org.freedesktop.login1 /org/freedesktop/login1 \
+            org.freedesktop.login1.Manager InhibitDelayMaxUSec
+    done
 }
 
 uninstall_leaves_nothing() {
