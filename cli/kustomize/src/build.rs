@@ -89,10 +89,10 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<Vec<Value>, Kustomize
     )?;
     let (fields, mut resources) = (accumulator.all_fields(), accumulator.resources);
     for resource in resources.iter_mut().filter(|resource| resource.is_hashed) {
-        let name = format!("{}-{}", resource.name(), hash::of_content(&resource.object, ""));
+        let name = format!("{}-{}", resource.name(), hash::of_generated(&resource.object));
         resource.rename(name);
     }
-    references::update(&fields, &mut resources);
+    references::update(&fields, &mut resources).map_err(|error| root.error(error.to_string()))?;
     vars::resolve(&root, &fields, &mut resources)?;
     resources.retain(|resource| !is_local(&resource.object));
     build_metadata::annotate(&root, &top.kustomization.build_metadata, &mut resources)?;
@@ -182,7 +182,6 @@ impl LoadedKustomization {
         plugins::run_transformers(&root, kustomization, context.options.plugins.as_ref(), resources)?;
         plugins::run_validators(&root, kustomization, context.options.plugins.as_ref(), resources)?;
         vars::register(&root, kustomization, resources)?;
-        references::update(&fields, resources);
         Ok(accumulator)
     }
 

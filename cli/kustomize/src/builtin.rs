@@ -13,7 +13,7 @@ use crate::model::{Image, Kustomization, Patch, PatchOptions, Replacement, Repli
 use crate::resource::Resource;
 use crate::root::KustomizationRoot;
 use crate::transform::{self, NamespaceOptions, RoleBindingSubjects};
-use crate::{patches, replacements};
+use crate::{lenient, patches, replacements};
 
 /// The union of the configuration fields of all built-in transformers.
 #[derive(Debug, Default, Deserialize)]
@@ -56,7 +56,7 @@ pub(crate) fn apply(
     resources: &mut Vec<Resource>,
 ) -> Result<(), KustomizeError> {
     let config: TransformerConfig =
-        serde_json::from_value(config.clone()).map_err(|error| root.error(format!("transformers: {error}")))?;
+        lenient::from_value(config.clone()).map_err(|error| root.error(format!("transformers: {error}")))?;
     let (specs, mut fields, mut kustomization) = (config.field_specs, FieldSpecs::default(), Kustomization::default());
     let mut namespace_options = None;
     match config.kind.as_str() {

@@ -8,6 +8,8 @@
 //! resource        an object while it is being built
 //! error           the error type
 //! model           the kustomization schema
+//! lenient         reads that schema as Go does, ignoring case and nulls
+//! kinds           the built-in kinds that kustomize knows
 //! generate        ConfigMap and Secret generators
 //! helm            Helm chart inflation
 //! patches         patches and their targets
@@ -25,15 +27,18 @@
 //! build_metadata  managed-by labels and origin annotations
 //! ```
 //!
-//! A layer loads its resources and bases, applies its components, then its own patches and transformers, and updates
-//! references to the new names. Generated objects get a content hash in their name at the very end, so that pods are
+//! A layer loads its resources and bases, applies its components, then its own patches and transformers. References
+//! follow after the last layer. Generated objects get a content hash in their name at the very end, so that pods are
 //! replaced when the content changes. An unsupported feature is an error that names it. By default, files are read only
 //! from below the kustomization's directory, because the kustomization may be untrusted.
 
 // Modules in layers, lowest first: each uses only earlier groups.
 
+mod kinds;
+
 mod error;
 mod fields;
+mod lenient;
 pub mod local_patch;
 mod merge;
 mod path;

@@ -8,10 +8,10 @@ use xebec_model::encoding::yaml::{self, Reader};
 
 use crate::error::KustomizeError;
 use crate::local_patch::patched;
-use crate::merge;
 use crate::model::{Kustomization, Patch, PatchOptions, Target};
 use crate::resource::{Resource, has_valid_metadata};
 use crate::root::{KustomizationRoot, read};
+use crate::{merge, path};
 
 pub(crate) fn apply(
     root: &KustomizationRoot<'_>,
@@ -95,8 +95,7 @@ fn matcher<'a>(
         }));
     };
     let pattern = |text: &Option<String>| {
-        let anchored =
-            text.as_ref().filter(|text| !text.is_empty()).map(|text| regex::Regex::new(&format!("^(?:{text})$")));
+        let anchored = text.as_ref().filter(|text| !text.is_empty()).map(|text| path::regex(&format!("^(?:{text})$")));
         anchored.transpose().map_err(|error| root.error(error.to_string()))
     };
     let labels = |text: &Option<String>| {

@@ -155,7 +155,7 @@ fn matching_children<'a>(value: &'a mut Value, step: &Segment) -> anyhow::Result
         (Segment::Index(index), Value::Array(items)) => items.get_mut(*index).into_iter().collect(),
         (Segment::Every, Value::Array(items)) => items.iter_mut().collect(),
         (Segment::Items { field, expected }, Value::Array(items)) => {
-            let expected = Regex::new(expected).with_context(|| format!("[{field}={expected}]"))?;
+            let expected = regex(expected).with_context(|| format!("[{field}={expected}]"))?;
             items
                 .iter_mut()
                 .filter(|item| item_text(item, field).is_some_and(|text| expected.is_match(&text)))
@@ -163,6 +163,11 @@ fn matching_children<'a>(value: &'a mut Value, step: &Segment) -> anyhow::Result
         }
         _ => Vec::new(),
     })
+}
+
+/// Compiles a regular expression. As in Go, braces that are not a repetition, such as those of `${NAME}`, are literal.
+pub(crate) fn regex(pattern: &str) -> Result<Regex, regex::Error> {
+    Regex::new(pattern).or_else(|error| Regex::new(&pattern.replace(r"\{", "{").replace('{', r"\{")).or(Err(error)))
 }
 
 #[cfg(test)]

@@ -1,40 +1,22 @@
 //! Updates name references when the referenced objects are renamed or moved to another namespace.
+//!
+//! This runs once, after all layers, so patches and replacements see references as they were written.
 
+use anyhow::ensure;
 use serde_json::{Value, json};
 
-use crate::fields::FieldSpecs;
+use crate::fields::{FieldSpec, FieldSpecs};
 use crate::resource::{QualifiedName, Resource};
-
-/// Known references, as (parent field, name field, referenced kind).
-static REFERENCE_FIELDS: [(&str, &str, &str); 19] = [
-    ("configMap", "name", "ConfigMap"),
-    ("configMapRef", "name", "ConfigMap"),
-    ("configMapKeyRef", "name", "ConfigMap"),
-    ("secret", "name", "Secret"),
-    ("secret", "secretName", "Secret"),
-    ("secretRef", "name", "Secret"),
-    ("secretKeyRef", "name", "Secret"),
-    ("imagePullSecrets", "name", "Secret"),
-    ("secrets", "name", "Secret"),
-    ("tls", "secretName", "Secret"),
-    ("persistentVolumeClaim", "claimName", "PersistentVolumeClaim"),
-    ("service", "name", "Service"),
-    ("spec", "serviceName", "Service"),
-    ("spec", "serviceAccountName", "ServiceAccount"),
-    ("spec", "serviceAccount", "ServiceAccount"),
-    ("spec", "priorityClassName", "PriorityClass"),
-    ("spec", "storageClassName", "StorageClass"),
-    ("spec", "ingressClassName", "IngressClass"),
-    ("spec", "volumeName", "PersistentVolume"),
-];
-/// Parent fields whose own `kind` field gives the referenced kind.
-const TYPED_REFERENCE_FIELDS: [&str; 3] = ["roleRef", "subjects", "scaleTargetRef"];
 
 /// The current and previous names of an object.
 struct ResourceNames {
-    kind: String,
+    api_version: String,
+    /// The previous kinds, then the current one.
+    kinds: Vec<String>,
     current: QualifiedName,
+    original: QualifiedName,
     previous: Vec<QualifiedName>,
+    affixes: [Vec<String>; 2],
     is_namespaced: bool,
     /// Whether the object sets its namespace; otherwise it is chosen at apply time.
     has_namespace: bool,
@@ -42,103 +24,136 @@ struct ResourceNames {
 
 impl ResourceNames {
     fn new(resource: &Resource) -> ResourceNames {
+        let [api_version, kind, namespace, _] = resource.id();
         ResourceNames {
-            kind: resource.kind().to_owned(),
+            api_version: api_version.to_owned(),
+            kinds: resource.previous_kinds.iter().cloned().chain([kind.to_owned()]).collect(),
             current: resource.qualified_name(),
+            original: resource.original_name(),
             previous: resource.previous_names.clone(),
+            affixes: resource.affixes.clone(),
             is_namespaced: resource.is_namespaced(),
-            has_namespace: resource.object["metadata"]["namespace"].is_string(),
+            has_namespace: !namespace.is_empty(),
         }
+    }
+
+    fn is_or_was(&self, wanted: &FieldSpec) -> bool {
+        self.kinds.iter().any(|kind| wanted.selects(&self.api_version, kind))
+    }
+
+    fn shares_scope_with(&self, other: &ResourceNames) -> bool {
+        !self.is_namespaced || !other.is_namespaced || self.current.namespace == other.current.namespace
+    }
+
+    /// Whether both have the same outer prefixes and suffixes. With `allows_none`, having none matches any.
+    fn shares_affixes_with(&self, other: &ResourceNames, allows_none: bool) -> bool {
+        self.affixes.iter().zip(&other.affixes).all(|(own, other)| {
+            (allows_none || own.is_empty() == other.is_empty()) && (own.ends_with(other) || other.ends_with(own))
+        })
     }
 }
 
 /// Rewrites references from an object's previous names to its current name.
-pub(crate) fn update(fields: &FieldSpecs, resources: &mut [Resource]) {
+pub(crate) fn update(fields: &FieldSpecs, resources: &mut [Resource]) -> anyhow::Result<()> {
     let known: Vec<ResourceNames> = resources.iter().map(ResourceNames::new).collect();
     for (resource, from) in resources.iter_mut().zip(&known) {
-        let find = |kind: &str, name: &str, namespace: Option<&str>| find(&known, from, kind, name, namespace);
-        let object = resource.object.as_object_mut().into_iter().flatten();
-        // Nothing in the object's own metadata is treated as a reference here.
-        for (field, value) in object.filter(|(field, _)| *field != "metadata") {
-            walk(field, value, &find);
-        }
+        let visible = visible(&known, from, &resource.object);
+        let role = role_kind(&resource.object);
+        let original_kind = from.kinds.first().map_or("", String::as_str);
         for reference in &fields.name_reference {
-            for field in &reference.fields {
-                field.edit(&mut resource.object, &mut |value| rewrite(&reference.kind, value, &find));
+            for field in reference.fields.iter().filter(|field| field.selects(&from.api_version, original_kind)) {
+                let role = role.as_ref().filter(|_| field.path.ends_with("roleRef/name"));
+                let mut lookup =
+                    Lookup { from, visible: &visible, kind: reference.referenced_kind(), role, is_ambiguous: false };
+                let field = FieldSpec::new("", "", &field.path, false);
+                field.edit(&mut resource.object, &mut |value| rewrite(value, &mut lookup));
+                ensure!(
+                    !lookup.is_ambiguous,
+                    "{} {}: {} matches a {} in several namespaces; add the namespace to the reference",
+                    resource.kind(),
+                    resource.name(),
+                    field.path,
+                    reference.kind
+                );
             }
         }
     }
+    Ok(())
 }
 
-/// Finds the renamed object that a reference in `from` points to. A reference without a namespace is to the namespace
-/// of `from`.
-fn find<'a>(
-    known: &'a [ResourceNames],
-    from: &ResourceNames,
-    kind: &str,
-    name: &str,
-    namespace: Option<&str>,
-) -> Option<&'a ResourceNames> {
-    let is_in_scope = |candidate: &ResourceNames| match namespace {
-        Some(_) => true,
-        None => {
-            !candidate.is_namespaced || !from.is_namespaced || candidate.current.namespace == from.current.namespace
-        }
+/// Returns the objects that `from` may refer to. A RoleBinding also sees the namespaces of its subjects.
+fn visible<'a>(known: &'a [ResourceNames], from: &ResourceNames, object: &Value) -> Vec<&'a ResourceNames> {
+    let subjects = object["subjects"].as_array().filter(|_| object["kind"] == "RoleBinding").into_iter().flatten();
+    let accounts = subjects.filter(|subject| subject["kind"] == "ServiceAccount");
+    let namespaces: Vec<&str> = accounts.filter_map(|subject| subject["namespace"].as_str()).collect();
+    let is_visible = |other: &&ResourceNames| {
+        other.shares_scope_with(from) || (other.has_namespace && namespaces.contains(&other.current.namespace.as_str()))
     };
-    let matches = |candidate: &ResourceNames, qualified: &QualifiedName| {
-        qualified.name == name
-            && (!candidate.has_namespace || namespace.is_none_or(|namespace| qualified.namespace == namespace))
-    };
-    let candidates: Vec<&ResourceNames> =
-        known.iter().filter(|candidate| candidate.kind == kind && is_in_scope(candidate)).collect();
-    if candidates.iter().any(|candidate| matches(candidate, &candidate.current)) {
-        return None;
-    }
-    let mut renamed = candidates
-        .into_iter()
-        .filter(|candidate| candidate.previous.iter().any(|qualified| matches(candidate, qualified)));
-    let first = renamed.next()?;
-    renamed.all(|other| other.current.name == first.current.name).then_some(first)
+    known.iter().filter(is_visible).collect()
 }
 
-type Find<'a> = dyn Fn(&str, &str, Option<&str>) -> Option<&'a ResourceNames> + 'a;
+fn role_kind(binding: &Value) -> Option<FieldSpec> {
+    let role = &binding["roleRef"];
+    Some(FieldSpec::new(role["apiGroup"].as_str()?, role["kind"].as_str()?, "", false))
+}
 
-fn walk(parent: &str, value: &mut Value, find: &Find<'_>) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| walk(parent, item, find)),
-        Value::Object(fields) => {
-            let own_kind =
-                fields.get("kind").and_then(Value::as_str).filter(|_| TYPED_REFERENCE_FIELDS.contains(&parent));
-            let fixed =
-                |name: &str| REFERENCE_FIELDS.iter().find(|(outer, inner, _)| *outer == parent && *inner == name);
-            let kind = own_kind.or_else(|| fixed("name").map(|(_, _, kind)| *kind)).map(str::to_owned);
-            for (field, value) in fields.iter_mut().filter(|(field, _)| kind.is_none() || *field != "name") {
-                match fixed(field) {
-                    Some((_, _, kind)) if value.is_string() => rewrite(kind, value, find),
-                    _ => walk(field, value, find),
-                }
-            }
-            if let Some(kind) = kind {
-                rewrite(&kind, value, find);
+/// What one field of the object `from` may refer to.
+struct Lookup<'a> {
+    from: &'a ResourceNames,
+    visible: &'a [&'a ResourceNames],
+    kind: FieldSpec,
+    /// The kind that a `roleRef` states itself.
+    role: Option<&'a FieldSpec>,
+    /// Set if a reference needs a namespace and several fit. Guessing could grant a role to the wrong account.
+    is_ambiguous: bool,
+}
+
+impl<'a> Lookup<'a> {
+    /// Finds the renamed or moved objects that a reference points to. All have the same name.
+    fn find(&self, name: &str, namespace: Option<&str>) -> Vec<&'a ResourceNames> {
+        let mut candidates = namespace.map_or_else(|| self.visible.to_vec(), |namespace| self.in_namespace(namespace));
+        candidates.retain(|candidate| {
+            candidate.previous.iter().any(|previous| previous.name == name)
+                && candidate.is_or_was(&self.kind)
+                && self.role.is_none_or(|role| candidate.is_or_was(role))
+                && (self.kind.kind == "ServiceAccount" || candidate.shares_scope_with(self.from))
+        });
+        for allows_none in [true, false] {
+            if candidates.len() > 1 {
+                candidates.retain(|candidate| candidate.shares_affixes_with(self.from, allows_none));
             }
         }
-        _ => {}
+        let has_one_name = candidates.windows(2).all(|pair| pair[0].current.name == pair[1].current.name);
+        if has_one_name { candidates } else { Vec::new() }
+    }
+
+    /// Returns the objects that were written with this namespace or, if there are none, those that are in it now.
+    fn in_namespace(&self, namespace: &str) -> Vec<&'a ResourceNames> {
+        let namespaced = self.visible.iter().copied().filter(|other| other.is_namespaced);
+        let original: Vec<_> = namespaced.clone().filter(|other| other.original.namespace == namespace).collect();
+        if original.is_empty() {
+            namespaced.filter(|other| other.current.namespace == namespace).collect()
+        } else {
+            original
+        }
     }
 }
 
-/// Rewrites a reference to an object of this kind: a name, a list of references, or an object with name and namespace.
-fn rewrite(kind: &str, value: &mut Value, find: &Find<'_>) {
+/// Rewrites a reference: a name, a list of references, or an object with name and namespace.
+fn rewrite(value: &mut Value, lookup: &mut Lookup<'_>) {
     match value {
         Value::String(name) => {
-            if let Some(found) = find(kind, name, None) {
+            if let Some(found) = lookup.find(name, None).first() {
                 name.clone_from(&found.current.name);
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| rewrite(kind, item, find)),
+        Value::Array(items) => items.iter_mut().for_each(|item| rewrite(item, lookup)),
         Value::Object(fields) => {
-            let text = |field: &str| fields.get(field).and_then(Value::as_str);
-            let Some(found) = text("name").and_then(|name| find(kind, name, text("namespace"))) else { return };
-            if found.has_namespace && (kind == "ServiceAccount" || fields.contains_key("namespace")) {
+            let text = |field: &str| fields.get(field).map(|value| value.as_str().unwrap_or_default());
+            let candidates = lookup.find(text("name").unwrap_or_default(), text("namespace"));
+            let Some(found) = candidates.first() else { return };
+            lookup.is_ambiguous |= candidates.iter().any(|other| other.current != found.current);
+            if found.has_namespace {
                 fields.insert("namespace".to_owned(), json!(found.current.namespace));
             }
             fields.insert("name".to_owned(), json!(found.current.name));

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use xebec_model::LabelSelector;
 
 use crate::error::KustomizeError;
+use crate::lenient;
 use crate::model::{FieldOptions, Kustomization, Replacement, ReplacementSource, ReplacementTarget, Target};
 use crate::patches::pairs;
 use crate::path::{self, FieldPath};
@@ -39,7 +40,7 @@ pub(crate) fn apply(
 fn in_file(root: &KustomizationRoot<'_>, file: &str) -> Result<Vec<Replacement>, KustomizeError> {
     let document: Value = parse(&root.file(file)?)?;
     let entries = if document.is_array() { document } else { json!([document]) };
-    serde_json::from_value(entries).map_err(|error| root.error(format!("replacements: {file}: {error}")))
+    lenient::from_value(entries).map_err(|error| root.error(format!("replacements: {file}: {error}")))
 }
 
 fn replace(replacement: &Replacement, resources: &mut [Resource]) -> anyhow::Result<()> {

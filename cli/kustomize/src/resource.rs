@@ -4,12 +4,18 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
+use crate::kinds;
+
 /// An object being built, with its build state.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Resource {
     pub(crate) object: Value,
     /// Previous names, which references may still use.
     pub(crate) previous_names: Vec<QualifiedName>,
+    /// The kinds that it had under those names; a patch may change the kind.
+    pub(crate) previous_kinds: Vec<String>,
+    /// The prefixes and suffixes added to its name, innermost first. They tell the copies of a base apart.
+    pub(crate) affixes: [Vec<String>; 2],
     /// Whether the name gets a content hash suffix.
     pub(crate) is_hashed: bool,
     /// The vars that this object defines, as (name, field path).
@@ -35,7 +41,15 @@ pub(crate) struct QualifiedName {
 
 impl Resource {
     pub(crate) fn new(object: Value) -> Resource {
-        Resource { object, previous_names: Vec::new(), is_hashed: false, vars: Vec::new(), origin: None }
+        Resource {
+            object,
+            previous_names: Vec::new(),
+            previous_kinds: Vec::new(),
+            affixes: Default::default(),
+            is_hashed: false,
+            vars: Vec::new(),
+            origin: None,
+        }
     }
 
     pub(crate) fn kind(&self) -> &str {
@@ -60,7 +74,7 @@ impl Resource {
     /// Custom resources are assumed to be namespaced, as most are.
     pub(crate) fn is_namespaced(&self) -> bool {
         let [api_version, kind, ..] = self.id();
-        xebec_kinds::kinds::find_api_version(api_version, kind).is_none_or(|kind| kind.is_namespaced())
+        !kinds::is_cluster_scoped(api_version, kind)
     }
 
     /// Whether the current or a previous name satisfies the predicate.
@@ -70,6 +84,10 @@ impl Resource {
 
     pub(crate) fn has_or_had_name(&self, name: &str) -> bool {
         self.has_or_had(|qualified_name| qualified_name.name == name)
+    }
+
+    pub(crate) fn original_name(&self) -> QualifiedName {
+        self.previous_names.first().cloned().unwrap_or_else(|| self.qualified_name())
     }
 
     pub(crate) fn rename(&mut self, name: String) {
@@ -83,6 +101,7 @@ impl Resource {
         if !self.previous_names.contains(&qualified_name) {
             self.previous_names.push(qualified_name);
         }
+        self.previous_kinds.push(self.kind().to_owned());
     }
 }
 

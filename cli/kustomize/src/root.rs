@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use xebec_cli_input::{text, yaml};
 
 use crate::error::KustomizeError;
+use crate::lenient;
 
 /// Which files a kustomization may load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,5 +48,10 @@ pub(crate) fn read(path: &Path) -> Result<String, KustomizeError> {
 
 /// Parses a file, rejecting unknown fields.
 pub(crate) fn parse<T: DeserializeOwned + Default>(path: &Path) -> Result<T, KustomizeError> {
-    yaml::parse_single(&read(path)?).map_err(|reason| KustomizeError::Parse { path: path.to_owned(), reason })
+    let text = read(path)?;
+    // The strict parser comes first because its errors have line numbers.
+    yaml::parse_single(&text).or_else(|reason| {
+        let parsed = yaml::parse_single(&text).ok().and_then(|value| lenient::from_value(value).ok());
+        parsed.ok_or_else(|| KustomizeError::Parse { path: path.to_owned(), reason })
+    })
 }

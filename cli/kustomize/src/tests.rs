@@ -113,6 +113,31 @@ fn builtin_plugins_need_no_flag() {
     check(include_str!("testdata/builtin.txt"));
 }
 
+#[test]
+fn subjects_and_webhooks_follow_a_move_without_a_rename() {
+    check(include_str!("testdata/edge-cases/subjects.txt"));
+}
+
+#[test]
+fn only_configured_references_follow_and_only_after_all_layers() {
+    check(include_str!("testdata/edge-cases/reference-fields.txt"));
+}
+
+#[test]
+fn image_names_are_patterns_and_may_have_a_tag() {
+    check(include_str!("testdata/edge-cases/images.txt"));
+}
+
+#[test]
+fn generators_read_and_hash_values_as_kustomize_does() {
+    check(include_str!("testdata/edge-cases/generator-values.txt"));
+}
+
+#[test]
+fn field_names_ignore_case_and_null_is_the_default() {
+    check(include_str!("testdata/edge-cases/field-names.txt"));
+}
+
 const WEB: &str = "\
 apiVersion: apps/v1
 kind: Deployment

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::error::KustomizeError;
 use crate::fields::{FieldSpec, FieldSpecs};
 use crate::model::{Image, Kustomization, Labels};
+use crate::path;
 use crate::resource::Resource;
 use crate::root::KustomizationRoot;
 
@@ -74,11 +76,22 @@ pub(crate) fn apply_replicas_and_images(
             return Err(root.error(format!("replicas: no scalable resource is named {}", wanted.name)));
         }
     }
-    let wanted: Vec<&Image> = kustomization.images.iter().chain(&kustomization.image_tags).collect();
+    let wanted = kustomization.images.iter().chain(&kustomization.image_tags).map(|change| {
+        ImageRule::new(change)
+            .map_err(|error| root.error(format!("images: name must be an image name or a regular expression: {error}")))
+    });
+    let wanted = wanted.collect::<Result<Vec<_>, _>>()?;
+    if wanted.is_empty() {
+        return Ok(());
+    }
     for resource in resources.iter_mut().filter(|item| item.kind() != "CustomResourceDefinition") {
         images(&mut resource.object, &wanted);
         for field in &fields.images {
-            field.edit(&mut resource.object, &mut |image| set_image(image, &wanted));
+            // Containers are done, and must not get a tag suffix twice. The visit still turns a null list into `[]`.
+            let parent =
+                field.path.strip_suffix("/image").and_then(|path| path.trim_end_matches("[]").rsplit('/').next());
+            let wanted = if matches!(parent, Some("containers" | "initContainers")) { &[] } else { wanted.as_slice() };
+            field.edit_existing(&mut resource.object, &mut |image| set_image(image, wanted));
         }
     }
     Ok(())
@@ -97,6 +110,7 @@ pub(crate) fn set_namespace(
         }
     };
     for resource in resources {
+        resource.record_name();
         let is_namespace = resource.id()[..2] == ["v1", "Namespace"];
         if is_namespace
             && fields.namespace.iter().any(|field| field.path == NAME_PATH && field.applies_to(&resource.object))
@@ -104,7 +118,6 @@ pub(crate) fn set_namespace(
             resource.rename(namespace.to_owned());
         }
         if !is_namespace && resource.is_namespaced() {
-            resource.record_name();
             set(&mut resource.object["metadata"]["namespace"]);
         }
         for field in fields.namespace.iter().filter(|field| !IDENTITY_PATHS.contains(&field.path.as_str())) {
@@ -131,6 +144,9 @@ fn add_affixes(resource: &mut Resource, fields: &[FieldSpec], prefix: &str, suff
     }
     if fields.iter().any(|field| field.path == NAME_PATH && field.applies_to(&resource.object)) {
         resource.rename(format!("{prefix}{}{suffix}", resource.name()));
+        for (known, added) in resource.affixes.iter_mut().zip([prefix, suffix]).filter(|(_, added)| !added.is_empty()) {
+            known.push(added.to_owned());
+        }
     }
     for field in fields.iter().filter(|field| !IDENTITY_PATHS.contains(&field.path.as_str())) {
         field.edit(&mut resource.object, &mut |name| {
@@ -167,11 +183,12 @@ fn put_all(object: &mut Value, fields: &[FieldSpec], pairs: &BTreeMap<String, St
 }
 
 /// Updates the image of every container, at any depth of the object.
-fn images(value: &mut Value, wanted: &[&Image]) {
+fn images(value: &mut Value, wanted: &[ImageRule<'_>]) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| images(item, wanted)),
         Value::Object(fields) => fields.iter_mut().for_each(|(field, value)| match field.as_str() {
             "containers" | "initContainers" => {
+                images(value, wanted);
                 let containers = value.as_array_mut().into_iter().flatten();
                 containers.filter_map(|item| item.get_mut("image")).for_each(|image| set_image(image, wanted));
             }
@@ -181,7 +198,7 @@ fn images(value: &mut Value, wanted: &[&Image]) {
     }
 }
 
-fn set_image(image: &mut Value, wanted: &[&Image]) {
+fn set_image(image: &mut Value, wanted: &[ImageRule<'_>]) {
     for change in wanted {
         if let Some(changed) = image.as_str().and_then(|image| replaced(image, change)) {
             *image = json!(changed);
@@ -189,18 +206,32 @@ fn set_image(image: &mut Value, wanted: &[&Image]) {
     }
 }
 
-/// Returns the new image if its name, the part before the tag and digest, matches.
-fn replaced(image: &str, change: &Image) -> Option<String> {
+/// An entry of `images`, whose name is a regular expression that a tag and a digest may follow.
+struct ImageRule<'a> {
+    pattern: Regex,
+    change: &'a Image,
+}
+
+impl ImageRule<'_> {
+    fn new(change: &Image) -> Result<ImageRule<'_>, regex::Error> {
+        let tag = "[[:word:].{}-]*";
+        Ok(ImageRule { pattern: path::regex(&format!("^{}(:{tag})?(@sha256:{tag})?$", change.name))?, change })
+    }
+}
+
+/// Returns the new image if the rule matches.
+fn replaced(image: &str, ImageRule { pattern, change }: &ImageRule<'_>) -> Option<String> {
     let (rest, digest) = image.split_once('@').map_or((image, None), |(rest, digest)| (rest, Some(digest)));
     let colon = rest.rfind(':').filter(|colon| !rest[*colon..].contains('/'));
     let (name, tag) = colon.map_or((rest, None), |colon| (&rest[..colon], Some(&rest[colon + 1..])));
-    if name != change.name {
+    if !pattern.is_match(image) {
         return None;
     }
-    let name = change.new_name.as_deref().unwrap_or(name);
+    let is_set = |text: &&str| !text.is_empty();
+    let name = change.new_name.as_deref().filter(is_set).unwrap_or(name);
     let suffix = change.tag_suffix.as_deref().filter(|suffix| !suffix.is_empty());
     let suffixed_tag = suffix.map(|suffix| format!("{}{suffix}", tag.unwrap_or_default()));
-    let (tag, digest) = match (change.new_tag.as_deref(), change.digest.as_deref()) {
+    let (tag, digest) = match (change.new_tag.as_deref().filter(is_set), change.digest.as_deref().filter(is_set)) {
         (None, None) if suffixed_tag.is_some() => (suffixed_tag.as_deref(), None),
         (None, None) => (tag, digest),
         explicit => explicit,
@@ -218,7 +249,7 @@ mod tests {
     fn images_are_matched_by_name() {
         let check = |change: Value, before: &str, after: Option<&str>| {
             let change: Image = serde_json::from_value(change).expect("a valid image entry");
-            assert_eq!(replaced(before, &change).as_deref(), after, "{before}");
+            assert_eq!(replaced(before, &ImageRule::new(&change).unwrap()).as_deref(), after, "{before}");
         };
         let both = || json!({"name": "nginx", "newName": "reg/nginx", "newTag": "2"});
         check(both(), "nginx:1", Some("reg/nginx:2"));

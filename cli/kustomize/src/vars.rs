@@ -67,7 +67,7 @@ pub(crate) fn resolve(
     }
     for resource in resources {
         for field in &fields.var_reference {
-            field.edit(&mut resource.object, &mut |value| expand(value, &values));
+            field.edit_existing(&mut resource.object, &mut |value| expand(value, &values));
         }
     }
     Ok(())

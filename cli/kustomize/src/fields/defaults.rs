@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use super::{FieldSpec, FieldSpecs, NameReference};
+use super::{FieldSpec, FieldSpecs, name_references};
 
 pub(crate) static DEFAULT_FIELD_SPECS: LazyLock<FieldSpecs> = LazyLock::new(default_field_specs);
 
@@ -103,7 +103,10 @@ fn default_field_specs() -> FieldSpecs {
     let var_fields = pods.flat_map(|(group, kind, path)| {
         POD_VAR_FIELDS.into_iter().map(move |text| FieldSpec::new(group, kind, &format!("{path}/spec/{text}"), false))
     });
-    let volumes = ["spec/volumes", "spec/template/spec/volumes"];
+    let images = ["spec", "spec/template/spec"].into_iter().flat_map(|spec| {
+        ["containers[]/image", "initContainers[]/image", "volumes[]/image/reference"]
+            .map(|path| FieldSpec::new("", "", &format!("{spec}/{path}"), false))
+    });
     FieldSpecs {
         name_prefix: vec![FieldSpec::new("", "", "metadata/name", false)],
         name_suffix: vec![FieldSpec::new("", "", "metadata/name", false)],
@@ -126,14 +129,16 @@ fn default_field_specs() -> FieldSpecs {
             .collect(),
         template_labels,
         common_annotations: metadata("annotations").collect(),
-        images: volumes.map(|path| FieldSpec::new("", "", &format!("{path}/image/reference"), false)).into(),
+        images: images.collect(),
         replicas: SCALABLE_KINDS.map(|kind| FieldSpec::new("", kind, "spec/replicas", true)).into(),
         var_reference: var_fields
             .chain(OTHER_VAR_FIELDS.map(|(kind, path)| FieldSpec::new("", kind, path, false)))
             .collect(),
         name_reference: NAME_REFERENCES
-            .map(|(kind, referrer, path)| NameReference::new(kind, FieldSpec::new("", referrer, path, false)))
-            .into(),
+            .map(|(kind, referrer, path)| name_references::to_builtin(kind, FieldSpec::new("", referrer, path, false)))
+            .into_iter()
+            .chain(name_references::all())
+            .collect(),
         labels: Vec::new(),
     }
 }

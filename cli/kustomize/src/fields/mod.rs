@@ -4,10 +4,13 @@
 
 pub(crate) mod crds;
 pub(crate) mod defaults;
+mod name_references;
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use xebec_cli_input::yaml::or_default;
+
+use crate::kinds;
 
 /// A field of all objects of a kind. An empty group, version or kind matches any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -55,7 +58,7 @@ pub(crate) struct FieldSpecs {
     /// String fields in which `$(NAME)` is expanded.
     #[serde(deserialize_with = "or_default")]
     pub(crate) var_reference: Vec<FieldSpec>,
-    /// References to other objects that cannot be recognized from their context.
+    /// References to other objects.
     #[serde(deserialize_with = "or_default")]
     pub(crate) name_reference: Vec<NameReference>,
 }
@@ -65,11 +68,10 @@ pub(crate) struct FieldSpecs {
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct NameReference {
     pub(crate) kind: String,
-    /// Ignored: the kind is specific enough.
-    #[serde(rename = "group")]
-    _group: Option<String>,
-    #[serde(rename = "version")]
-    _version: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    group: String,
+    #[serde(deserialize_with = "or_default")]
+    version: String,
     #[serde(rename = "fieldSpecs", deserialize_with = "or_default")]
     pub(crate) fields: Vec<FieldSpec>,
 }
@@ -114,6 +116,10 @@ impl NameReference {
     pub(crate) fn new(kind: &str, field: FieldSpec) -> NameReference {
         NameReference { kind: kind.to_owned(), fields: vec![field], ..NameReference::default() }
     }
+
+    pub(crate) fn referenced_kind(&self) -> FieldSpec {
+        FieldSpec { version: self.version.clone(), ..FieldSpec::new(&self.group, &self.kind, "", false) }
+    }
 }
 
 impl FieldSpec {
@@ -124,8 +130,12 @@ impl FieldSpec {
 
     pub(crate) fn applies_to(&self, object: &Value) -> bool {
         let text = |field: &str| object[field].as_str().unwrap_or_default();
-        let (group, version) = text("apiVersion").split_once('/').unwrap_or(("", text("apiVersion")));
-        let pairs = [(&self.group, group), (&self.version, version), (&self.kind, text("kind"))];
+        self.selects(text("apiVersion"), text("kind"))
+    }
+
+    pub(crate) fn selects(&self, api_version: &str, kind: &str) -> bool {
+        let (group, version) = kinds::group_and_version(api_version);
+        let pairs = [(&self.group, group), (&self.version, version), (&self.kind, kind)];
         pairs.into_iter().all(|(wanted, actual)| wanted.is_empty() || wanted == actual)
     }
 
@@ -139,6 +149,13 @@ impl FieldSpec {
     pub(crate) fn edit(&self, object: &mut Value, change: &mut dyn FnMut(&mut Value)) {
         if self.applies_to(object) {
             walk(object, &parts(&self.path), self.create, change);
+        }
+    }
+
+    /// Like [`FieldSpec::edit`], for transformers that have no value for a new field and so ignore `create`.
+    pub(crate) fn edit_existing(&self, object: &mut Value, change: &mut dyn FnMut(&mut Value)) {
+        if self.applies_to(object) {
+            walk(object, &parts(&self.path), false, change);
         }
     }
 }
@@ -163,6 +180,9 @@ fn walk(value: &mut Value, parts: &[String], creates: bool, change: &mut dyn FnM
                 }
             }
             if let Some(field) = fields.get_mut(name) {
+                if is_list && field.is_null() {
+                    *field = Value::Array(Vec::new());
+                }
                 walk(field, rest, creates, change);
             }
         }

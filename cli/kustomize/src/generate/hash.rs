@@ -20,7 +20,26 @@ pub fn of_content(object: &Value, name: &str) -> String {
     if object["kind"] == "Secret" && object["type"].is_null() {
         content["type"] = json!("");
     }
-    hex(&Sha256::digest(to_go_json(&content))[..5]).chars().map(letter).collect()
+    suffix(&content)
+}
+
+/// Returns the hash suffix of a generated object, which patches may have changed since.
+pub(crate) fn of_generated(object: &Value) -> String {
+    let field = |name: &str| object.get(name).cloned().unwrap_or_else(|| json!(""));
+    let mut content = json!({ "kind": object["kind"], "name": "", "data": field("data") });
+    let is_secret = object["kind"] == "Secret";
+    if is_secret {
+        content["type"] = field("type");
+    }
+    let more_data = if is_secret { "stringData" } else { "binaryData" };
+    if object[more_data].is_object() {
+        content[more_data] = field(more_data);
+    }
+    suffix(&content)
+}
+
+fn suffix(content: &Value) -> String {
+    hex(&Sha256::digest(to_go_json(content))[..5]).chars().map(letter).collect()
 }
 
 /// Serializes JSON with HTML escaping, as Go's `encoding/json` does.

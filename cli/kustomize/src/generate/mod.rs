@@ -5,8 +5,7 @@ pub mod content;
 pub mod data;
 pub mod hash;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
@@ -14,7 +13,10 @@ use crate::error::KustomizeError;
 use crate::model::{GeneratorArgs, GeneratorOptions, Kustomization};
 use crate::resource::Origin;
 use crate::resource::Resource;
-use crate::root::KustomizationRoot;
+use crate::root::{KustomizationRoot, read};
+
+/// kustomize breaks base64 values into lines of this length, and the line breaks are part of the hashed content.
+const BASE64_LINE_LENGTH: usize = 70;
 
 pub(crate) fn add(
     root: &KustomizationRoot<'_>,
@@ -26,10 +28,15 @@ pub(crate) fn add(
     for (args, is_secret) in maps.chain(secrets) {
         let values = values(root, args)?;
         let mut object = match is_secret {
-            true => data::secret(&args.name, Some(args.kind.as_deref().unwrap_or("Opaque")), values),
+            true => data::secret(
+                &args.name,
+                Some(args.kind.as_deref().filter(|kind| !kind.is_empty()).unwrap_or("Opaque")),
+                values,
+            ),
             false => data::config_map(&args.name, values),
         };
-        if let Some(namespace) = &args.namespace {
+        wrap_base64(&mut object, if is_secret { "data" } else { "binaryData" });
+        if let Some(namespace) = args.namespace.as_ref().filter(|namespace| !namespace.is_empty()) {
             object["metadata"]["namespace"] = json!(namespace);
         }
         let is_hashed = options(&mut object, &kustomization.generator_options, &args.options);
@@ -46,13 +53,47 @@ fn values(root: &KustomizationRoot<'_>, args: &GeneratorArgs) -> Result<content:
         let path = root.file(path)?.display().to_string();
         Ok(key.map_or_else(|| path.clone(), |key| format!("{key}={path}")))
     };
-    let envs = args.envs.iter().chain(&args.env).map(|path| root.file(path));
     let sources = content::DataSources {
-        from_literal: args.literals.clone(),
+        from_literal: Vec::new(),
         from_file: args.files.iter().map(file).collect::<Result<_, KustomizeError>>()?,
-        from_env_file: envs.collect::<Result<Vec<PathBuf>, _>>()?,
+        from_env_file: Vec::new(),
     };
-    content::read(&sources).map_err(|error| root.error(format!("{}: {error:#}", args.name)))
+    let invalid = |problem: String| root.error(format!("{}: {problem}", args.name));
+    let mut values = content::read(&sources).map_err(|error| invalid(format!("{error:#}")))?;
+    for literal in &args.literals {
+        let (key, value) =
+            literal.split_once('=').ok_or_else(|| invalid(format!("literals: {literal:?} is not KEY=VALUE")))?;
+        values.push((key.to_owned(), unquoted(value).into()));
+    }
+    for path in args.envs.iter().chain(&args.env).filter(|path| !path.is_empty()) {
+        values.extend(env_pairs(&read(&root.file(path)?)?));
+    }
+    let mut keys = BTreeSet::new();
+    if let Some((key, _)) = values.iter().find(|(key, _)| !keys.insert(key)) {
+        return Err(invalid(format!("duplicate key {key:?}")));
+    }
+    Ok(values)
+}
+
+/// Removes one pair of matching quotes.
+fn unquoted(text: &str) -> &str {
+    ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(text)
+}
+
+/// Parses an env file. A key without `=` is empty: a kustomization never reads the environment.
+fn env_pairs(text: &str) -> content::Values {
+    let lines = text.lines().map(str::trim_start).filter(|line| !line.starts_with('#'));
+    let pairs = lines.map(|line| line.split_once('=').unwrap_or((line, "")));
+    pairs.filter(|(key, _)| !key.is_empty()).map(|(key, value)| (key.to_owned(), value.into())).collect()
+}
+
+fn wrap_base64(object: &mut Value, field: &str) {
+    for value in object.get_mut(field).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut) {
+        if let Some(text) = value.as_str().filter(|text| text.len() >= BASE64_LINE_LENGTH) {
+            let lines = text.as_bytes().chunks(BASE64_LINE_LENGTH).map(|line| String::from_utf8_lossy(line) + "\n");
+            *value = Value::String(lines.collect());
+        }
+    }
 }
 
 /// Applies the generator options. Returns whether the name gets a hash suffix.
@@ -102,7 +143,8 @@ pub(crate) fn put(
     generated: Resource,
     resources: &mut Vec<Resource>,
 ) -> Result<(), KustomizeError> {
-    let behavior = args.behavior.as_deref().unwrap_or("create");
+    // As in kustomize, any other word means `create`.
+    let behavior = args.behavior.as_deref().filter(|word| matches!(*word, "merge" | "replace")).unwrap_or("create");
     let wanted = generated.qualified_name();
     let is_exact_match =
         |existing: &Resource| existing.kind() == generated.kind() && existing.has_or_had(|called| *called == wanted);
@@ -117,11 +159,10 @@ pub(crate) fn put(
         ("create", Some(_)) => {
             return Err(root.error(format!("{} already exists; behavior must be merge or replace", args.name)));
         }
-        ("merge" | "replace", None) => {
+        (_, None) => {
             return Err(root.error(format!("there is no {} {} to {behavior}", generated.kind(), args.name)));
         }
-        ("merge" | "replace", Some(existing)) => overlay(existing, generated, behavior == "merge"),
-        (other, _) => return Err(root.error(format!("invalid behavior {other:?}: must be create, merge or replace"))),
+        (_, Some(existing)) => overlay(existing, generated, behavior == "merge"),
     }
     Ok(())
 }
