@@ -28,6 +28,7 @@
 // Modules in layers, lowest first: each uses only earlier groups.
 
 mod error;
+mod go_regex;
 mod literal;
 mod types;
 
@@ -60,6 +61,7 @@ pub use environment::{Environment, EnvironmentBuilder};
 pub use error::{CompileError, EvaluationError};
 pub use expression::{Expression, MAX_LEVELS};
 pub use functions::{is_url, parse_duration, parse_semver, standard_libraries};
+pub use go_regex::GoRegex;
 pub use parser::{MAX_DEPTH, MAX_TEXT, RESERVED};
 pub use signature::{Arguments, Library, Overload, Row};
 pub use types::{Field, ObjectType, Size, Type};

@@ -17,6 +17,17 @@ impl JsonPath {
         parse::path(inner.strip_prefix('$').unwrap_or(inner), Dialect::Crd).map(Self).map_err(|error| error.to_string())
     }
 
+    /// Parses the path of a printer column, which may also use kubectl's dialect as far as that multiplies the work
+    /// only by a small factor.
+    pub fn parse_column(text: &str) -> Result<Self, String> {
+        Self::parse(text).or_else(|error| {
+            let count = |part: &str| text.matches(part).count();
+            let is_bounded = count("..") <= 1 && count("...") + count("$") == 0 && count(",") <= 4 && count("[") <= 8;
+            let parsed = (is_bounded && text.starts_with('.')).then(|| parse::path(text, Dialect::Kubectl).ok());
+            parsed.flatten().map(Self).ok_or(error)
+        })
+    }
+
     /// Whether the path consists of field names only.
     pub fn is_plain(&self) -> bool {
         self.0.iter().all(|segment| matches!(segment, PathSegment::Field(_)))
@@ -99,5 +110,16 @@ mod tests {
         assert_eq!(first(".list[?(@.n==1)]"), Some(json!({"n": 1})));
         assert_eq!(first(".list[?(@.n!=1)]"), Some(json!({})));
         assert_eq!(first(".map[?(@.n==1)]"), None);
+    }
+
+    #[test]
+    fn columns_may_use_a_bounded_part_of_the_kubectl_dialect() {
+        let object = json!({"list": [{"n": 1}, {"n": 2, "last": true}]});
+        for path in [".list[-1:].n", ".list[?(@.n>1)].n", ".list[?(@.last)].n", "..list[1,0].n"] {
+            assert_eq!(JsonPath::parse_column(path).expect(path).first(&object), Some(&json!(2)), "{path}");
+        }
+        for path in ["..a..b", ".a[0,0,0][0,0,0][0,0,0]", ".a[?($.a[*])]"] {
+            assert!(JsonPath::parse_column(path).is_err(), "{path}");
+        }
     }
 }

@@ -36,3 +36,13 @@ pub enum PathError {
     #[error("invalid filter value {0}")]
     FilterValue(String),
 }
+
+/// An array index that selects nothing, which fails a template as it does in kubectl.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum IndexError {
+    #[error("array index out of bounds: index {index}, length {length}")]
+    OutOfBounds { index: i64, length: usize },
+    #[error("cannot apply the index {0} to a value that is not an array")]
+    NotAnArray(i64),
+}

@@ -4,25 +4,65 @@ use std::cmp::Ordering;
 
 use serde_json::Value;
 
+use crate::error::IndexError;
 use crate::syntax::{Filter, Operand, PathSegment};
 
 /// Returns all matching values in document order.
 pub(crate) fn follow<'a>(steps: &[PathSegment], root: &'a Value, current: &'a Value) -> Vec<&'a Value> {
-    steps
-        .iter()
-        .fold(vec![current], |found, step| found.into_iter().flat_map(|value| apply_step(step, root, value)).collect())
+    steps.iter().fold(vec![current], |found, step| advance(step, root, &found))
+}
+
+/// As in kubectl, a union yields all values of its first member, then all of the next.
+fn advance<'a>(step: &PathSegment, root: &'a Value, found: &[&'a Value]) -> Vec<&'a Value> {
+    members(step).iter().flat_map(|step| found.iter().flat_map(move |value| apply_step(step, root, value))).collect()
+}
+
+fn members(step: &PathSegment) -> &[PathSegment] {
+    match step {
+        PathSegment::Union(members) => members,
+        _ => std::slice::from_ref(step),
+    }
+}
+
+/// Like [`follow`], but fails if an index selects nothing from a value that exists.
+pub(crate) fn follow_checked<'a>(
+    steps: &[PathSegment],
+    root: &'a Value,
+    current: &'a Value,
+) -> Result<Vec<&'a Value>, IndexError> {
+    steps.iter().try_fold(vec![current], |found, step| {
+        for value in found.iter().filter(|value| !value.is_null()) {
+            members(step).iter().try_for_each(|member| check_index(member, value))?;
+        }
+        Ok(advance(step, root, &found))
+    })
+}
+
+fn check_index(step: &PathSegment, value: &Value) -> Result<(), IndexError> {
+    let (PathSegment::Item(index) | PathSegment::Slice(Some(index), ..)) = *step else { return Ok(()) };
+    let length = value.as_array().ok_or(IndexError::NotAnArray(index))?.len();
+    let start = absolute_index(index, length);
+    let is_empty_tail = start == Some(length) && matches!(step, PathSegment::Slice(_, None, _));
+    if is_empty_tail || start.is_some_and(|start| start < length) || !apply_step(step, value, value).is_empty() {
+        return Ok(());
+    }
+    Err(IndexError::OutOfBounds { index, length })
 }
 
 fn apply_step<'a>(step: &PathSegment, root: &'a Value, current: &'a Value) -> Vec<&'a Value> {
     match step {
         PathSegment::Root => vec![root],
         PathSegment::Field(name) => current.get(name).into_iter().collect(),
-        PathSegment::Fields(names) => names.iter().filter_map(|name| current.get(name)).collect(),
+        PathSegment::Quoted(name, path) => match (current.get(name), path) {
+            (None, Some(path)) => follow(path, root, current),
+            (field, _) => field.into_iter().collect(),
+        },
+        PathSegment::Union(_) => advance(step, root, &[current]),
         PathSegment::Wildcard => children(current),
         PathSegment::RecursiveDescent => descendants(current),
-        PathSegment::Items(indexes) => {
+        PathSegment::Item(index) => {
             let items = current.as_array().map(Vec::as_slice).unwrap_or_default();
-            indexes.iter().filter_map(|index| items.get(absolute_index(*index, items.len())?)).collect()
+            absolute_index(*index, items.len()).and_then(|index| items.get(index)).into_iter().collect()
         }
         PathSegment::Slice(from, to, step) => slice(current, *from, *to).iter().step_by(*step).collect(),
         PathSegment::Filter(Filter::Exact { .. }) if !current.is_array() => Vec::new(),

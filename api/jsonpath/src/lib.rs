@@ -10,7 +10,8 @@
 //! ```
 //!
 //! The API server evaluates untrusted paths, so its dialect has nothing that visits a value more than once: no
-//! recursive descent, no unions and no references to the root.
+//! recursive descent, no unions and no references to the root. Printer columns may use a bounded amount of the former
+//! two.
 
 // Modules in layers, lowest first: each uses only earlier groups.
 
@@ -24,5 +25,5 @@ mod crd;
 mod template;
 
 pub use crd::JsonPath;
-pub use error::PathError;
-pub use template::{Path, Template, print};
+pub use error::{IndexError, PathError};
+pub use template::{Path, Template, escape_like_go, print};

@@ -48,6 +48,10 @@ pub(crate) fn path(text: &str, dialect: Dialect) -> Result<Vec<PathSegment>, Pat
             ('$', _) => (PathSegment::Root, after),
             ('*', _) => (PathSegment::Wildcard, after),
             ('.', _) if after.starts_with('.') => (PathSegment::RecursiveDescent, after),
+            (' ', _) if after.starts_with([' ', '.', '[']) => {
+                rest = after;
+                continue;
+            }
             ('.' | '@', _) => {
                 rest = after;
                 continue;
@@ -147,6 +151,9 @@ pub(crate) fn quoted(text: &str) -> Result<String, PathError> {
                 Some('n') => '\n',
                 Some('t') => '\t',
                 Some('r') => '\r',
+                Some('x') => code_point(&mut letters, 2, 16).unwrap_or('x'),
+                Some('u') => code_point(&mut letters, 4, 16).unwrap_or('u'),
+                Some('0') => code_point(&mut letters, 2, 8).unwrap_or('0'),
                 Some(other) => other,
                 None => return Err(PathError::Unclosed(text.to_owned())),
             },
@@ -156,22 +163,38 @@ pub(crate) fn quoted(text: &str) -> Result<String, PathError> {
     Ok(plain)
 }
 
+/// Consumes the digits of a numeric escape, if they are valid.
+fn code_point(letters: &mut std::str::Chars<'_>, count: usize, radix: u32) -> Option<char> {
+    let (digits, rest) = letters.as_str().split_at_checked(count)?;
+    let letter = char::from_u32(u32::from_str_radix(digits, radix).ok()?)?;
+    *letters = rest.chars();
+    Some(letter)
+}
+
 /// Parses `'a'` or `1`. The name is taken literally, without escapes.
 fn name_or_index(inner: &str) -> Result<PathSegment, PathError> {
     if let Some(name) = enclosed(inner, "'", '\'') {
         return Ok(PathSegment::Field(name.to_owned()));
     }
     let index = inner.parse().map_err(|_| PathError::InvalidIndex(inner.to_owned()))?;
-    Ok(PathSegment::Items(vec![index]))
+    Ok(PathSegment::Item(index))
 }
 
 /// Parses `'a','b'`, `0,2` or `from:to:step`.
 fn union_or_slice(inner: &str) -> Result<PathSegment, PathError> {
+    inner.split(',').map(|text| union_member(text.trim())).collect::<Result<_, _>>().map(PathSegment::Union)
+}
+
+fn union_member(inner: &str) -> Result<PathSegment, PathError> {
+    if inner.is_empty() {
+        return Ok(PathSegment::Item(0));
+    }
     let unknown = || PathError::Invalid(format!("[{inner}]"));
     let number = |text: &str| text.trim().parse::<i64>().map_err(|_| unknown());
     if inner.starts_with(['"', '\'']) {
-        let names = inner.split(',').map(|name| quoted(name.trim()));
-        return names.collect::<Result<_, _>>().map(PathSegment::Fields);
+        let name = quoted(inner)?;
+        let as_path = Some(&inner[1..inner.len() - 1]).filter(|text| !text.contains('['));
+        return Ok(PathSegment::Quoted(name, as_path.and_then(|text| path(&format!(".{text}"), Dialect::Crd).ok())));
     }
     if inner.contains(':') {
         let mut parts =
@@ -181,7 +204,7 @@ fn union_or_slice(inner: &str) -> Result<PathSegment, PathError> {
         let step = usize::try_from(step).ok().filter(|step| *step > 0).ok_or_else(unknown)?;
         return Ok(PathSegment::Slice(from, to, step));
     }
-    inner.split(',').map(number).collect::<Result<_, _>>().map(PathSegment::Items)
+    number(inner).map(PathSegment::Item)
 }
 
 /// Parses a comparison of two operands, or an existence test if there is no operator.

@@ -6,18 +6,20 @@ use serde_json::Value;
 pub(crate) enum PathSegment {
     /// `$`
     Root,
-    /// `.name` and `['name']`
+    /// `.name`
     Field(String),
     /// `*`
     Wildcard,
     /// `..`
     RecursiveDescent,
-    /// `[1]` and `[0,2]`; negative indexes count from the end.
-    Items(Vec<i64>),
+    /// `[1]`; negative indexes count from the end.
+    Item(i64),
     /// `[from:to:step]`
     Slice(Option<i64>, Option<i64>, usize),
-    /// `['a','b']`
-    Fields(Vec<String>),
+    /// `['a.b']`: the field of this name or, if there is none, the name read as a path.
+    Quoted(String, Option<Vec<PathSegment>>),
+    /// `['a','b']` and `[0,2]`
+    Union(Vec<PathSegment>),
     /// `[?(@.type=="Ready")]`
     Filter(Filter),
 }

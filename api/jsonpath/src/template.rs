@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use crate::error::PathError;
+use crate::error::{IndexError, PathError};
 use crate::evaluate;
 use crate::parse::{self, Dialect, closing, quoted};
 use crate::syntax::PathSegment;
@@ -55,6 +55,11 @@ impl Template {
         Ok(self.render(object))
     }
 
+    /// Fails if an array index is out of bounds, so that a script does not continue with an empty value.
+    pub fn check_indexes(&self, object: &Value) -> Result<(), IndexError> {
+        check_indexes(&self.0, object, object)
+    }
+
     /// Returns the values of each path as an array; literal text becomes a one-element array.
     pub fn lists(&self, object: &Value) -> Vec<Value> {
         let mut found = Vec::new();
@@ -77,7 +82,7 @@ impl Path {
     fn missing(&self, root: &Value, current: &Value) -> Option<&str> {
         self.0.iter().enumerate().find_map(|(index, step)| match step {
             PathSegment::Field(name) if evaluate::follow(&self.0[..=index], root, current).is_empty() => {
-                Some(name.as_str())
+                (!evaluate::follow(&self.0[..index], root, current).is_empty()).then_some(name.as_str())
             }
             _ => None,
         })
@@ -96,7 +101,8 @@ fn parse_nodes(text: &str) -> Result<Vec<Node>, PathError> {
         let end = closing(after, '}')?;
         let inner = after[..end].trim();
         rest = &after[end + 1..];
-        if let Some(range_path) = inner.strip_prefix("range ") {
+        if let Some(range_path) = inner.strip_prefix("range").filter(|path| path.starts_with([' ', '.', '[', '$', '@']))
+        {
             open.push((Path::parse(range_path.trim())?, std::mem::take(&mut nodes)));
         } else if inner == "end" {
             let (range_path, outer) = open.pop().ok_or(PathError::Range)?;
@@ -111,7 +117,25 @@ fn parse_nodes(text: &str) -> Result<Vec<Node>, PathError> {
     if !rest.is_empty() {
         nodes.push(Node::Text(rest.to_owned()));
     }
-    if open.is_empty() { Ok(nodes) } else { Err(PathError::Range) }
+    // kubectl accepts a missing `{end}`, and then renders the end of the body once more, outside the range.
+    while let Some((range_path, outer)) = open.pop() {
+        let body = std::mem::replace(&mut nodes, outer);
+        let tail = body.rsplit(|node| matches!(node, Node::Range(..))).next().unwrap_or_default().to_vec();
+        nodes.push(Node::Range(range_path, body));
+        nodes.extend(tail);
+    }
+    Ok(nodes)
+}
+
+fn check_indexes(nodes: &[Node], root: &Value, current: &Value) -> Result<(), IndexError> {
+    for node in nodes {
+        let (Node::Value(path) | Node::Range(path, _)) = node else { continue };
+        let found = evaluate::follow_checked(&path.0, root, current)?;
+        if let Node::Range(_, body) = node {
+            found.into_iter().try_for_each(|item| check_indexes(body, root, item))?;
+        }
+    }
+    Ok(())
 }
 
 fn write(text: &mut String, nodes: &[Node], root: &Value, current: &Value) {
@@ -156,7 +180,13 @@ fn list(found: &mut Vec<Value>, nodes: &[Node], root: &Value, current: &Value) {
 
 /// Formats strings without quotes, and other values as JSON.
 pub fn print(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    value.as_str().map_or_else(|| escape_like_go(&value.to_string()), str::to_owned)
+}
+
+/// Escapes the characters in JSON text that Go, and so kubectl, escapes for HTML.
+pub fn escape_like_go(json: &str) -> String {
+    let escape = |text: String, letter: char| text.replace(letter, &format!("\\u{:04x}", u32::from(letter)));
+    ['<', '>', '&', '\u{2028}', '\u{2029}'].into_iter().fold(json.to_owned(), escape)
 }
 
 #[cfg(test)]
@@ -230,7 +260,7 @@ mod tests {
 
     #[test]
     fn invalid_templates_are_rejected() {
-        for text in ["{.a", "{.a[0}", "{range .a}", "{end}", "{.a b}", "{.a[?(@.b==)]}", "{'a}"] {
+        for text in ["{.a", "{.a[0}", "{end}", "{.a b}", "{.a[?(@.b==)]}", "{'a}"] {
             assert!(text.parse::<Template>().is_err(), "{text}");
         }
     }

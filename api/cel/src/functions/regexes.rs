@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 
+use crate::go_regex::GoRegex;
 use crate::signature::{Arguments, Library, Row};
 use crate::{EvaluationError, Opaque, Value};
 
@@ -25,7 +26,7 @@ pub(super) const LIBRARY: Library = &[
 
 /// A constant pattern, compiled once. Its CEL type is still `string`.
 #[derive(Debug)]
-struct Pattern(Regex);
+struct Pattern(GoRegex);
 
 impl Opaque for Pattern {
     fn type_name(&self) -> &'static str {
@@ -37,11 +38,8 @@ impl Opaque for Pattern {
     }
 }
 
-fn compile(pattern: &str) -> Result<Regex, String> {
-    RegexBuilder::new(pattern)
-        .size_limit(MAX_SIZE)
-        .build()
-        .map_err(|reason| format!("invalid matches argument: {reason}"))
+fn compile(pattern: &str) -> Result<GoRegex, String> {
+    GoRegex::with_size_limit(pattern, MAX_SIZE).map_err(|reason| format!("invalid matches argument: {reason}"))
 }
 
 fn prepare(value: &Value) -> Result<Value, String> {
@@ -56,12 +54,12 @@ fn operands<'a>(a: &mut Arguments<'a>) -> Result<(&'a str, Cow<'a, Regex>), Eval
     let text = a.text(0)?;
     if let Some(Pattern(regex)) = a.value(1)?.as_opaque() {
         a.budget.charge_bytes(text.len().saturating_mul(regex.as_str().len().div_ceil(4)))?;
-        return Ok((text, Cow::Borrowed(regex)));
+        return Ok((text, Cow::Borrowed(&regex.regex)));
     }
     let pattern = a.text(1)?;
     a.budget.charge(COMPILE_COST.saturating_add(u64::try_from(pattern.len()).unwrap_or(u64::MAX)))?;
     a.budget.charge_bytes(text.len().saturating_mul(pattern.len().div_ceil(4)))?;
-    Ok((text, Cow::Owned(compile(pattern).map_err(EvaluationError::Invalid)?)))
+    Ok((text, Cow::Owned(compile(pattern).map_err(EvaluationError::Invalid)?.regex)))
 }
 
 fn matches(a: &mut Arguments<'_>) -> CallResult {

@@ -111,7 +111,7 @@ impl RowBuilder<'_> {
             generation: true,
             needs_version: true,
             deprecation: self.deprecation(version).map(|warning| leaked(&warning)),
-            columns: columns(version)?,
+            columns: columns(version),
             strategy: custom,
             custom: Some(custom),
             kept_as: storage_version,
@@ -184,19 +184,18 @@ fn subresources(version: &Value) -> &'static [Subresource] {
 }
 
 /// Returns the name column followed by the CRD's printer columns, or nothing if it defines none.
-fn columns(version: &Value) -> Option<&'static [Column]> {
+fn columns(version: &Value) -> &'static [Column] {
     let listed = list(version, "/additionalPrinterColumns");
-    let columns: Option<Vec<Column>> = listed.iter().map(column).collect();
-    let mut columns = columns?;
+    let mut columns: Vec<Column> = listed.iter().filter_map(column).collect();
     if !columns.is_empty() {
         columns.insert(0, Column::NAME);
     }
-    Some(columns.leak())
+    columns.leak()
 }
 
 fn column(listed: &Value) -> Option<Column> {
     let word = |pointer: &str| leaked(text(listed, pointer).unwrap_or_default());
-    let path = leak(JsonPath::parse(text(listed, "/jsonPath")?).ok()?);
+    let path = leak(JsonPath::parse_column(text(listed, "/jsonPath")?).ok()?);
     let wide = listed["priority"].as_i64().unwrap_or_default();
     Some(Column {
         name: word("/name"),

@@ -48,7 +48,7 @@ impl Builder {
         if let Some(item) = &schema.items {
             return ValueType::List(Box::new(self.shape(item, &format!("{path}[]"))));
         }
-        if let Some(inner) = &schema.additional {
+        if let Some(inner) = schema.additional.as_ref().filter(|_| schema.properties.is_empty()) {
             return ValueType::Map(Box::new(self.shape(inner, &format!("{path}{{}}"))));
         }
         if schema.properties.is_empty() {

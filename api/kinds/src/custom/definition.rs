@@ -120,7 +120,11 @@ fn check_columns(version: &Value, path: &FieldPath, errors: &mut FieldErrors) {
         errors.require(COLUMN_TYPES.contains(&column_type), || {
             FieldError::not_supported(&path.child("type"), column_type, &COLUMN_TYPES)
         });
-        json_path(text(column, "/jsonPath"), &path.child("jsonPath"), errors);
+        // Kubernetes checks only the leading dot. A path that cannot be evaluated gets a warning.
+        let column_path = text(column, "/jsonPath");
+        if !column_path.is_some_and(|text| text.starts_with('.')) {
+            json_path(column_path, &path.child("jsonPath"), errors);
+        }
     }
 }
 

@@ -70,6 +70,9 @@ fn metadata(value: &Value, path: &Path<'_>, found: &mut UnknownFields) -> Result
 
 /// Applies all defaults. A `null` in a non-nullable field counts as absent.
 pub(super) fn apply_defaults(schema: &Structural, value: &mut Value) {
+    if let Some(default) = schema.default.as_ref().filter(|_| value.is_null() && !schema.nullable) {
+        *value = default.clone();
+    }
     match value {
         Value::Object(fields) => default_fields(schema, fields),
         Value::Array(items) => {
@@ -82,7 +85,9 @@ pub(super) fn apply_defaults(schema: &Structural, value: &mut Value) {
 }
 
 fn default_fields(schema: &Structural, fields: &mut Map<String, Value>) {
-    fields.retain(|name, value| !value.is_null() || schema.field(name).is_none_or(|field| field.nullable));
+    fields.retain(|name, value| {
+        !value.is_null() || schema.field(name).is_none_or(|field| field.nullable || field.default.is_some())
+    });
     for (name, field) in &schema.properties {
         if let Some(default) = field.default.as_ref().filter(|_| !fields.contains_key(name)) {
             fields.insert(name.clone(), default.clone());

@@ -1,15 +1,12 @@
 //! Parses `openAPIV3Schema` into a structural schema, and reports everything that makes it non-structural.
 
-use regex::RegexBuilder;
 use serde_json::Value;
+use xebec_model::cel::GoRegex;
 use xebec_model::field::{FieldError, FieldErrors, FieldPath};
 use xebec_model::value::{entries, list, text};
 
 use super::cel::{self, SchemaContext};
 use super::structural::{Bound, CountLimits, JsonType, ListType, Structural, ValueValidations};
-
-/// Maximum size of a compiled pattern, in bytes.
-const MAX_PATTERN_BYTES: usize = 1 << 20;
 
 pub(super) fn read(schema: &Value, path: &FieldPath) -> Result<Structural, FieldErrors> {
     let mut parser = SchemaParser { errors: FieldErrors::new(), context: SchemaContext::default() };
@@ -69,8 +66,11 @@ impl SchemaParser {
         self.fields(schema, &mut out, path, level);
         self.items(schema, &mut out, path, level);
         out.list = self.list_type(schema, &out, path);
-        out.rules = self.rules(schema, &out, path);
-        self.check_junctor_fields(&out, path);
+        out.rules = self.rules(schema, path);
+        // Kubernetes checks this only at the root, and published CRDs rely on that.
+        if level == NodeKind::Root {
+            self.check_junctor_fields(&out, path);
+        }
         if level != NodeKind::Junctor {
             self.context.root = level == NodeKind::Root;
             out.cel = cel::compile(schema, &out, path, &mut self.context, &mut self.errors);
@@ -93,7 +93,7 @@ impl SchemaParser {
     }
 
     fn check_keywords(&mut self, schema: &Value, path: &FieldPath, level: NodeKind) {
-        let set = |key: &&&str| schema.get(**key).is_some_and(|value| *value != Value::Bool(false));
+        let set = |key: &&&str| schema.get(**key).is_some_and(|value| !is_unset(value));
         for key in UNSUPPORTED.iter().filter(set) {
             self.forbid(path, key, "is not supported");
         }
@@ -113,6 +113,7 @@ impl SchemaParser {
         let json_type = found.and_then(JsonType::parse);
         match (level, found, json_type) {
             (NodeKind::Junctor, ..) => return None,
+            (NodeKind::Root, None, _) if out.preserves_unknown => return Some(JsonType::Object),
             (NodeKind::Root, None, _) => self.errors.push(FieldError::required(&at, "must not be empty at the root")),
             (NodeKind::Root, Some(word), json_type) if json_type != Some(JsonType::Object) => {
                 self.errors.push(FieldError::invalid(&at, word, "must be object at the root"));
@@ -142,11 +143,14 @@ impl SchemaParser {
         }
         let at = path.child("additionalProperties");
         match schema.get("additionalProperties") {
-            Some(Value::Bool(false)) => self.forbid(path, "additionalProperties", "must not be used to forbid fields"),
+            Some(Value::Bool(true)) => out.additional = Some(Box::new(any_value())),
             Some(_) if !out.properties.is_empty() => {
                 self.forbid(path, "additionalProperties", "additionalProperties and properties are mutual exclusive");
             }
-            Some(Value::Bool(true)) => out.additional = Some(Box::new(any_value())),
+            Some(Value::Bool(false)) => {
+                out.additional = Some(Box::new(any_value()));
+                out.forbids_fields = true;
+            }
             Some(inner) if inner.is_object() => {
                 let times = cel::max_size(schema).unwrap_or(1);
                 out.additional = Some(Box::new(
@@ -159,9 +163,6 @@ impl SchemaParser {
         if out.embedded && !(object && (out.preserves_unknown || !out.properties.is_empty())) {
             let detail = "must be an object with properties, or with x-kubernetes-preserve-unknown-fields";
             self.forbid(path, "x-kubernetes-embedded-resource", detail);
-        }
-        if out.preserves_unknown && !object {
-            self.forbid(path, "x-kubernetes-preserve-unknown-fields", "must be of type object");
         }
     }
 
@@ -190,8 +191,11 @@ impl SchemaParser {
             Some(item) => {
                 let keyed = text(schema, "/x-kubernetes-list-type") == Some("map");
                 let times = cel::max_size(schema).unwrap_or(1);
-                out.items =
-                    Some(Box::new(self.with_cardinality(times, keyed, |parser| parser.schema(item, &at, inner))));
+                let mut item = self.with_cardinality(times, keyed, |parser| parser.schema(item, &at, inner));
+                if out.preserves_unknown {
+                    preserve_unknown_fields(&mut item);
+                }
+                out.items = Some(Box::new(item));
             }
             None if out.ty == Some(JsonType::Array) => self.errors.push(FieldError::required(&at, "must be specified")),
             None => {}
@@ -232,9 +236,7 @@ impl SchemaParser {
         let Some(item) = &out.items else { return };
         for (index, key) in keys.iter().enumerate() {
             let field = item.properties.get(key);
-            let is_scalar = field.is_some_and(|field| {
-                !matches!(field.ty, None | Some(JsonType::Object | JsonType::Array)) || field.int_or_string
-            });
+            let is_scalar = field.is_some_and(|field| !matches!(field.ty, Some(JsonType::Object | JsonType::Array)));
             let always_present =
                 item.rules.required.contains(key) || field.is_some_and(|field| field.default.is_some());
             if !is_scalar {
@@ -250,7 +252,7 @@ impl SchemaParser {
         }
     }
 
-    fn rules(&mut self, schema: &Value, out: &Structural, path: &FieldPath) -> ValueValidations {
+    fn rules(&mut self, schema: &Value, path: &FieldPath) -> ValueValidations {
         let number = |key: &str| schema.get(key).and_then(Value::as_f64);
         let bound = |limit: &str, exclusive: &str| {
             number(limit).map(|limit| Bound { limit, exclusive: flag(schema, exclusive) })
@@ -260,20 +262,12 @@ impl SchemaParser {
         };
         let range = |min: &str, max: &str| CountLimits { min: count(min), max: count(max) };
         let required_fields = list(schema, "/required").iter().filter_map(Value::as_str);
-        let any_of = if out.int_or_string && is_int_or_string(schema) {
-            Vec::new()
-        } else {
-            self.junctor(schema, "anyOf", path)
-        };
+        let any_of = self.any_of(schema, path);
         let not = schema.get("not").map(|not| Box::new(self.schema(not, &path.child("not"), NodeKind::Junctor)));
-        let all_of = if out.int_or_string {
-            self.all_of_without_int_or_string(schema, path)
-        } else {
-            self.junctor(schema, "allOf", path)
-        };
+        let all_of = self.all_of(schema, path);
         ValueValidations {
             required: required_fields.map(str::to_owned).collect(),
-            enum_values: schema.get("enum").and_then(Value::as_array).cloned(),
+            enum_values: schema.get("enum").and_then(Value::as_array).filter(|values| !values.is_empty()).cloned(),
             pattern: self.pattern(schema, path),
             format: text(schema, "/format").map(str::to_owned),
             minimum: bound("minimum", "exclusiveMinimum"),
@@ -295,16 +289,25 @@ impl SchemaParser {
         branches.map(|(index, inner)| self.schema(inner, &at.index(index), NodeKind::Junctor)).collect()
     }
 
-    /// Parses `allOf`, skipping entries that only restate the int-or-string type.
-    fn all_of_without_int_or_string(&mut self, schema: &Value, path: &FieldPath) -> Vec<Structural> {
+    /// Parses `anyOf`, which may name types only to allow an integer or a string.
+    fn any_of(&mut self, schema: &Value, path: &FieldPath) -> Vec<Structural> {
+        if is_int_or_string(schema) {
+            return vec![Structural { int_or_string: true, ..Structural::default() }];
+        }
+        self.junctor(schema, "anyOf", path)
+    }
+
+    /// Parses `allOf`, whose entries may restate the int-or-string type.
+    fn all_of(&mut self, schema: &Value, path: &FieldPath) -> Vec<Structural> {
         let at = path.child("allOf");
-        let branches = list(schema, "/allOf").iter().enumerate().filter(|(_, inner)| !is_int_or_string(inner));
+        let is_restated = |inner: &Value| flag(schema, "x-kubernetes-int-or-string") && is_int_or_string(inner);
+        let branches = list(schema, "/allOf").iter().enumerate().filter(|(_, inner)| !is_restated(inner));
         branches.map(|(index, inner)| self.schema(inner, &at.index(index), NodeKind::Junctor)).collect()
     }
 
-    fn pattern(&mut self, schema: &Value, path: &FieldPath) -> Option<regex::Regex> {
+    fn pattern(&mut self, schema: &Value, path: &FieldPath) -> Option<GoRegex> {
         let pattern = text(schema, "/pattern")?;
-        match RegexBuilder::new(pattern).size_limit(MAX_PATTERN_BYTES).build() {
+        match GoRegex::new(pattern) {
             Ok(regex) => Some(regex),
             Err(error) => {
                 let detail = format!("must be a valid regular expression, but isn't: {error}");
@@ -354,6 +357,25 @@ fn check_fields_defined(
 /// Returns a schema that accepts and preserves any value.
 fn any_value() -> Structural {
     Structural { preserves_unknown: true, nullable: true, ..Structural::default() }
+}
+
+/// On an array, `x-kubernetes-preserve-unknown-fields` applies to the items.
+fn preserve_unknown_fields(item: &mut Structural) {
+    item.preserves_unknown = true;
+    if let Some(inner) = &mut item.items {
+        preserve_unknown_fields(inner);
+    }
+}
+
+/// Whether a keyword has a value that Kubernetes does not distinguish from an absent one.
+fn is_unset(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Bool(false) => true,
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+        Value::Bool(true) | Value::Number(_) => false,
+    }
 }
 
 fn flag(schema: &Value, key: &str) -> bool {

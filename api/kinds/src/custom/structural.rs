@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use regex::Regex;
 use serde_json::Value;
+use xebec_model::cel::GoRegex;
 
 use super::cel;
 
@@ -21,6 +21,8 @@ pub(super) struct Structural {
     pub(super) properties: BTreeMap<String, Structural>,
     /// The schema of `additionalProperties`; `None` if other fields are not allowed.
     pub(super) additional: Option<Box<Structural>>,
+    /// `additionalProperties: false`
+    pub(super) forbids_fields: bool,
     /// The schema of list items.
     pub(super) items: Option<Box<Structural>>,
     /// Whether unknown fields are preserved.
@@ -101,7 +103,7 @@ pub(super) enum ListType {
 pub(super) struct ValueValidations {
     pub(super) required: Vec<String>,
     pub(super) enum_values: Option<Vec<Value>>,
-    pub(super) pattern: Option<Regex>,
+    pub(super) pattern: Option<GoRegex>,
     pub(super) format: Option<String>,
     pub(super) minimum: Option<Bound>,
     pub(super) maximum: Option<Bound>,

@@ -38,7 +38,9 @@ impl Validator<'_> {
 
     fn children(&mut self, schema: &Structural, value: &Value, path: &Path<'_>) {
         for (name, value) in value.as_object().into_iter().flatten() {
-            if let Some(field) = schema.field(name) {
+            if schema.forbids_fields {
+                self.reject(path, name.as_str(), "have no properties");
+            } else if let Some(field) = schema.field(name) {
                 self.value(field, value, &Path::Key(path, name));
             }
         }
@@ -67,7 +69,9 @@ impl Validator<'_> {
             }
             Value::Null | Value::Bool(_) => {}
         }
-        self.junctors(rules, value, path);
+        if !value.is_null() {
+            self.junctors(rules, value, path);
+        }
     }
 
     /// Adds an error of the form "`path` in body should …".
@@ -86,7 +90,7 @@ impl Validator<'_> {
             self.errors.push(FieldError::too_long(&path.field_path(), max));
         }
         if let Some(pattern) = rules.pattern.as_ref().filter(|pattern| !pattern.is_match(text)) {
-            self.reject(path, text, &format!("match '{pattern}'"));
+            self.reject(path, text, &format!("match '{}'", pattern.as_str()));
         }
         if let Some(name) = rules.format.as_deref().filter(|name| !string_formats::string_matches(name, text)) {
             let at = path.field_path();
@@ -111,7 +115,7 @@ impl Validator<'_> {
                 self.reject(path, value.clone(), &format!("be less than{or_equal} {limit}"));
             }
         }
-        if let Some(step) = rules.multiple_of.filter(|step| (number / step).fract() != 0.0) {
+        if let Some(step) = rules.multiple_of.filter(|step| !is_multiple(number, *step)) {
             self.reject(path, value.clone(), &format!("be a multiple of {step}"));
         }
         if let Some(name) = rules.format.as_deref().filter(|name| !string_formats::number_fits(name, value)) {
@@ -172,6 +176,13 @@ impl Validator<'_> {
             }
         }
     }
+}
+
+/// Allows for rounding if the step is fractional: 0.3 / 0.1 is not exactly 3.
+fn is_multiple(number: f64, step: f64) -> bool {
+    let factor = number / step;
+    let tolerance = if step.fract() == 0.0 { 0.0 } else { factor.abs() * 1e-9 };
+    (factor - factor.round()).abs() <= tolerance
 }
 
 /// Whether a value is valid against `schema`.

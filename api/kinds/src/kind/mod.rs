@@ -237,7 +237,8 @@ impl Kind {
     pub(crate) fn ratcheted_errors(&self, new: &Value, old: &Value) -> FieldErrors {
         let found = self.strategy.validate(new);
         let is_unchanged = |key: &String| key == "metadata" || key == "status" || new.get(key) == old.get(key);
-        if found.is_empty() || !(self.custom.is_some() || keys(new, old).iter().all(is_unchanged)) {
+        let is_ratcheted = found.iter().all(|error| self.strategy.is_ratcheted(&error.path.to_string()));
+        if found.is_empty() || !(is_ratcheted || self.custom.is_some() || keys(new, old).iter().all(is_unchanged)) {
             return found;
         }
         let before = self.strategy.validate(old);

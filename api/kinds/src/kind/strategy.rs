@@ -46,6 +46,12 @@ pub trait Strategy: Sync {
         FieldErrors::new()
     }
 
+    /// Whether an update may keep an invalid value of this field, because an earlier release accepted it.
+    fn is_ratcheted(&self, field: &str) -> bool {
+        let _ = field;
+        false
+    }
+
     /// Validates the change from `old` to `new`.
     fn validate_update(&self, new: &Value, old: &Value) -> FieldErrors {
         let _ = (new, old);

@@ -13,6 +13,7 @@ use xebec_model::quantity::Quantity;
 use xebec_model::value::{list, text};
 
 use crate::Kind;
+use crate::custom::JsonPath;
 
 /// A memory amount below this many bytes is too small to run a process.
 const MIN_MEMORY_BYTES: i64 = 1 << 20;
@@ -35,9 +36,14 @@ pub fn for_object_with(
     check_ignored_fields(kind, object, old, &mut warnings);
     warnings.extend(devices::for_object(kind, object, old));
     let collect_warnings = |object: &Value| {
-        [config_warnings(object), volume_size_warnings(kind, object), network::for_object(kind, object)]
-            .into_iter()
-            .flatten()
+        [
+            config_warnings(object),
+            volume_size_warnings(kind, object),
+            network::for_object(kind, object),
+            column_warnings(kind, object),
+        ]
+        .into_iter()
+        .flatten()
     };
     let previous: BTreeSet<String> = old.into_iter().flat_map(collect_warnings).collect();
     warnings.extend(collect_warnings(object).filter(|warning| !previous.contains(warning)));
@@ -64,6 +70,20 @@ pub fn for_object_with(
     }
     check_volumes(spec, &path.child("volumes"), &mut warnings);
     warnings
+}
+
+/// Warns about the printer columns of a CRD that cannot be evaluated.
+fn column_warnings(kind: &Kind, object: &Value) -> Vec<String> {
+    let versions = if kind.plural == "customresourcedefinitions" { list(object, "/spec/versions") } else { &[] };
+    let columns = versions.iter().flat_map(|version| list(version, "/additionalPrinterColumns"));
+    let warning = |column: &Value| {
+        let reason = JsonPath::parse_column(text(column, "/jsonPath")?).err()?;
+        Some(format!(
+            "printer column {} is not shown, because its jsonPath cannot be evaluated: {reason}",
+            column["name"]
+        ))
+    };
+    columns.filter_map(warning).collect()
 }
 
 /// Warns about `spec` fields that neither masters nor nodes implement.

@@ -6,7 +6,7 @@ use xebec_kinds::{Kind, custom};
 use super::yaml;
 
 /// Returns a CRD whose objects have the given `spec` schema.
-fn definition(spec: &str) -> Value {
+pub(crate) fn definition(spec: &str) -> Value {
     let mut definition = yaml(
         "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: carts.shop.example},
           spec: {group: shop.example, scope: Namespaced, names: {plural: carts, singular: cart, kind: Cart, listKind: CartList},
@@ -19,14 +19,14 @@ fn definition(spec: &str) -> Value {
     definition
 }
 
-fn kind(spec: &str) -> &'static Kind {
+pub(crate) fn kind(spec: &str) -> &'static Kind {
     let definition = definition(spec);
     let errors = custom::check(&definition);
     assert!(errors.is_empty(), "{errors}");
     xebec_kinds::catalogue::rows(&definition).expect("the kind table has capacity").expect("the CRD is valid").stored
 }
 
-fn cart(spec: &Value) -> Value {
+pub(crate) fn cart(spec: &Value) -> Value {
     let metadata =
         json!({"name": "c", "namespace": "default", "uid": "1", "creationTimestamp": "2030-01-01T00:00:00Z"});
     json!({"apiVersion": "shop.example/v1", "kind": "Cart", "metadata": metadata, "spec": spec})

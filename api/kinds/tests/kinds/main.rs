@@ -2,6 +2,7 @@
 
 mod acted_on;
 mod apply;
+mod crd_schemas;
 mod crd_validation_rules;
 mod decode;
 mod defaults;

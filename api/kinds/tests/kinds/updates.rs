@@ -288,3 +288,17 @@ fn scale_reads_and_writes_replicas() {
         assert_eq!(status.code, 422);
     }
 }
+
+#[test]
+fn time_zone_in_the_wrong_case_is_rejected_unless_it_is_already_stored() {
+    let cron_job = |zone: &str, schedule: &str| {
+        let template = "{spec: {template: {spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}}}";
+        let spec = format!("{{timeZone: {zone}, schedule: '{schedule}', jobTemplate: {template}}}");
+        super::defaulted("cronjob", &format!("{{metadata: {{name: a}}, spec: {spec}}}"))
+    };
+    let kind = super::kind("cronjob");
+    let stored = cron_job("asia/tokyo", "@daily");
+    assert!(kind.validate_create(&stored).to_string().ends_with("so write Asia/Tokyo"));
+    assert_eq!(kind.validate_update(&cron_job("asia/tokyo", "@hourly"), &stored).to_string(), "[]");
+    assert!(!kind.validate_update(&cron_job("europe/berlin", "@daily"), &stored).is_empty());
+}

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 
 use xebec_cel::EnvironmentBuilder;
 pub use xebec_cel::{
-    Bindings, Budget, CompileError, Environment, EvaluationError, Expression, Field, ItemIdentity, Items, Key,
+    Bindings, Budget, CompileError, Environment, EvaluationError, Expression, Field, GoRegex, ItemIdentity, Items, Key,
     MAX_LEVELS, Map, ObjectType, Size, Type, Value, Variables, parse_duration, parse_semver,
 };
 

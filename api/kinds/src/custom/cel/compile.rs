@@ -147,7 +147,7 @@ impl Compiler<'_> {
         self.errors.require(!message.trim().is_empty(), || {
             FieldError::invalid(&path, message, "message must be non-empty if specified")
         });
-        self.errors.require(!message.contains(['\n', '\r']), || {
+        self.errors.require(!message.trim().contains(['\n', '\r']), || {
             FieldError::invalid(&path, message, "message must not contain line breaks")
         });
         self.errors.require(message.len() <= MAX_MESSAGE, || FieldError::too_long(&path, MAX_MESSAGE));

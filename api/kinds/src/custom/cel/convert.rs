@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map as Fields, Value as Json};
-use xebec_model::cel::{ItemIdentity, Items, Key, Map, Value};
+use xebec_model::cel::{ItemIdentity, Items, Key, Map, Value, string_formats};
 
 use super::declare::NodeRole;
 use super::escape;
@@ -56,7 +56,7 @@ fn integer(json: &Json) -> Value {
 fn from_text(schema: &Structural, text: &str) -> Value {
     let parsed = match schema.rules.format.as_deref() {
         Some("byte") => STANDARD.decode(text).ok().map(|bytes| Value::Bytes(bytes.into())),
-        Some("duration") => xebec_cel::parse_duration(text).map(Value::Duration),
+        Some("duration") => string_formats::duration(text).map(Value::Duration),
         Some("date") => midnight(text),
         Some("date-time" | "datetime") => text.parse().ok().map(Value::Timestamp),
         _ => None,

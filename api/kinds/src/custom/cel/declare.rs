@@ -50,7 +50,7 @@ fn string_type(schema: &Structural) -> Type {
 }
 
 fn object(schema: &Structural, root: NodeRole) -> Option<Type> {
-    if let Some(values) = &schema.additional {
+    if let Some(values) = schema.additional.as_ref().filter(|_| schema.properties.is_empty()) {
         return Some(Type::map(declare(values, NodeRole::Nested)?));
     }
     let mut fields = BTreeMap::new();

@@ -81,4 +81,8 @@ impl Strategy for CronJobStrategy {
     fn validate(&self, cron_job: &Value) -> FieldErrors {
         validation::cron_job::validate(cron_job)
     }
+
+    fn is_ratcheted(&self, field: &str) -> bool {
+        field == "spec.timeZone"
+    }
 }
