@@ -5,11 +5,12 @@ mod url;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
 use xebec_cli_input::text;
 use xebec_kustomize::{BuildOptions, KustomizeError};
 pub(crate) use xebec_model::encoding::manifest::Manifest;
 use xebec_model::encoding::manifest::{self, is_manifest};
-use xebec_model::encoding::yaml::Reader;
+use xebec_model::encoding::yaml::{self, Reader, YamlError};
 
 use crate::args::Files;
 use crate::print;
@@ -88,7 +89,23 @@ fn origin(path: &Path) -> String {
 
 /// Parses user-written YAML or JSON.
 pub(crate) fn parse(text: &str, origin: &str) -> Result<Vec<Manifest>, ManifestError> {
-    Ok(manifest::parse(text, origin, Reader::Command)?)
+    Ok(manifest::parse_with_warnings(text, origin, Reader::Command, warn)?)
+}
+
+/// Parses a single document that need not be a whole object, such as a patch.
+pub(crate) fn parse_fragment(text: &str) -> Result<Value, YamlError> {
+    let mut values = yaml::values(text, Reader::Command)?;
+    if values.documents.len() > 1 {
+        return Err(YamlError::new("expected a single YAML document, found several"));
+    }
+    for duplicate in values.duplicates {
+        warn(format!("{duplicate}; the last value is used"));
+    }
+    Ok(values.documents.pop().unwrap_or_default())
+}
+
+fn warn(warning: String) {
+    print::note(&print::escape(&format!("Warning: {warning}")));
 }
 
 /// Builds the kustomization in a directory.

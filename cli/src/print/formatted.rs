@@ -1,12 +1,10 @@
 //! Renders objects in the format that `-o` selects.
 
 use anyhow::{Context, Result};
-use serde::Serialize;
 use serde_json::Value;
-use serde_json::ser::{PrettyFormatter, Serializer};
 use xebec_go_template::RenderOptions;
 
-use super::{columns, document, escape, hide_managed_fields, qualified_name_of};
+use super::{columns, document, escape, hide_managed_fields, objects, qualified_name_of};
 use crate::args::{Format, Output, PrintOptions};
 
 /// Step limit of a Go template: more than a reasonable template needs for all pods of a large cluster. It bounds the
@@ -22,6 +20,9 @@ pub(crate) fn formatted(value: &Value, printing: &PrintOptions) -> Result<Option
         value.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten().for_each(hide_managed_fields);
     }
     let items = value["items"].as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
+    if let Format::JsonPath(template) | Format::JsonPathAsJson(template) = format {
+        template.check_indexes(&value).context("error executing jsonpath")?;
+    }
     Ok(Some(match format {
         Format::Plain(Output::Table | Output::Wide) => return Ok(None),
         Format::Plain(Output::Name) => {
@@ -30,20 +31,13 @@ pub(crate) fn formatted(value: &Value, printing: &PrintOptions) -> Result<Option
         Format::Plain(output) => document(&value, *output)?,
         Format::JsonPath(template) if printing.allow_missing_keys => template.render(&value),
         Format::JsonPath(template) => template.render_strict(&value).context("error executing jsonpath")?,
-        Format::JsonPathAsJson(template) => template.lists(&value).iter().map(indented).collect::<Result<_>>()?,
+        Format::JsonPathAsJson(template) => template.lists(&value).iter().map(objects::json).collect::<Result<_>>()?,
         Format::Go(template) => {
             let settings = RenderOptions { allows_missing: printing.allow_missing_keys, steps: MAX_TEMPLATE_STEPS };
             template.render(&value, settings).context("error executing template")?
         }
         Format::Columns(wanted) => columns(wanted, items).render_with_header(),
     }))
-}
-
-/// Formats JSON with four-space indentation, as kubectl does here.
-fn indented(value: &Value) -> Result<String> {
-    let mut text = Vec::new();
-    value.serialize(&mut Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"    ")))?;
-    Ok(String::from_utf8(text)? + "\n")
 }
 
 #[cfg(test)]

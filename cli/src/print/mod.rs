@@ -7,6 +7,7 @@ mod kyaml;
 mod objects;
 mod screen;
 mod table;
+mod yaml;
 
 pub(crate) use columns::{columns, label};
 pub(crate) use escape::escape;

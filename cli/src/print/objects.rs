@@ -1,19 +1,28 @@
 //! Formats objects as JSON, YAML or names.
 
 use anyhow::{Context, Result};
+use serde::Serialize;
 use serde_json::Value;
+use serde_json::ser::{PrettyFormatter, Serializer};
 use xebec_proto::v1::Kind;
 
-use super::kyaml;
+use super::{kyaml, yaml};
 use crate::args::Output;
 
 /// Renders a value as YAML or KYAML, or as JSON for any other `output`.
 pub(crate) fn document(value: &Value, output: Output) -> Result<String> {
     match output {
-        Output::Yaml => serde_saphyr::to_string(value).context("encode YAML"),
+        Output::Yaml => yaml::document(value).context("encode YAML"),
         Output::Kyaml => Ok(kyaml::document(value)),
-        _ => serde_json::to_string_pretty(value).map(|text| text + "\n").context("encode JSON"),
+        _ => json(value).context("encode JSON"),
     }
+}
+
+/// Formats JSON as kubectl does.
+pub(super) fn json(value: &Value) -> Result<String> {
+    let mut text = Vec::new();
+    value.serialize(&mut Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"    ")))?;
+    Ok(xebec_jsonpath::escape_like_go(&String::from_utf8(text)?) + "\n")
 }
 
 /// Removes `managedFields`, which is long and rarely of interest.

@@ -203,7 +203,8 @@ pub(super) fn read(root: &Path, file: &str, stamp: FileStamp, terminated_size: u
 }
 
 fn parse(text: &str, file: &str) -> Result<Vec<Manifest>, String> {
-    let manifests = manifest::parse(text, file, Reader::Master).map_err(|error| {
+    let warn = |warning: String| tracing::warn!(%warning, "manifest has a repeated key");
+    let manifests = manifest::parse_with_warnings(text, file, Reader::Master, warn).map_err(|error| {
         // Strip the file name, because the caller adds it.
         let error = error.to_string();
         error.strip_prefix(file).unwrap_or(&error).trim_start_matches([':', ',', ' ']).to_owned()

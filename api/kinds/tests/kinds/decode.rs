@@ -58,9 +58,9 @@ fn malicious_bodies_are_rejected() {
 fn deep_yaml_does_not_overflow_the_stack() {
     let flow = |n: usize| "[".repeat(n) + &"]".repeat(n);
     let block = |n: usize| (0..n).map(|i| format!("{}a:\n", " ".repeat(i))).collect::<String>();
-    let text = block(decode::MAX_YAML_DEPTH);
+    let text = block(decode::MAX_DEPTH);
     assert!(decode::yaml(text.as_bytes()).is_ok());
-    for text in [flow(decode::MAX_YAML_DEPTH + 1), flow(100_000), block(decode::MAX_YAML_DEPTH + 2), block(1000)] {
+    for text in [flow(decode::MAX_DEPTH + 1), flow(100_000), block(decode::MAX_DEPTH + 2), block(1000)] {
         assert_eq!(decode::yaml(text.as_bytes()).unwrap_err().code, 400);
     }
     assert_eq!(decode::json(flow(100_000).as_bytes()).unwrap_err().code, 400);

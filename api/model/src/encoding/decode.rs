@@ -1,17 +1,16 @@
 //! Decodes JSON and YAML request bodies, with limits.
 //!
-//! Bodies are untrusted. They are limited to [`MAX_BYTES`] and to [`MAX_DEPTH`] or [`MAX_YAML_DEPTH`] nesting levels;
+//! Bodies are untrusted. They are limited to [`MAX_BYTES`] and to [`MAX_DEPTH`] nesting levels;
 //! duplicate fields and exponential YAML alias expansion are rejected.
 
 use std::cell::RefCell;
 use std::fmt;
 
-use serde::de::{Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
-use serde_saphyr::DuplicateKeyPolicy;
 
 use crate::encoding::manifest;
-use crate::encoding::yaml::YamlError;
+use crate::encoding::yaml::{Reader, Values, yaml_values};
 use crate::field::FieldPath;
 use crate::status::Status;
 
@@ -19,11 +18,13 @@ use crate::status::Status;
 pub const MAX_BYTES: usize = 3 * 1024 * 1024;
 /// Maximum number of duplicate fields that are reported.
 pub const MAX_DUPLICATES: usize = 100;
-/// Maximum nesting depth of JSON.
+/// Maximum nesting depth of JSON and YAML.
 pub const MAX_DEPTH: usize = 128;
-/// Maximum nesting depth of YAML. The YAML parser uses about 20 KiB of stack per level in an unoptimized build, so this
-/// limit leaves half of the usual 2 MiB thread stack. Manifests rarely exceed 20 levels.
+/// Maximum nesting depth of typed YAML parsing, which uses about 20 KiB of stack per level in an unoptimized build, so
+/// this limit leaves half of the usual 2 MiB thread stack.
 pub const MAX_YAML_DEPTH: usize = 50;
+/// Maximum number of nodes in a YAML body, including those that anchors and aliases copy.
+const MAX_YAML_NODES: usize = 500_000;
 
 /// Decodes a body that is either JSON or one YAML document.
 pub fn json_or_yaml(bytes: &[u8]) -> Result<Value, Status> {
@@ -51,8 +52,7 @@ fn decode_either<T>(bytes: &[u8], json: Decoder<T>, yaml: Decoder<T>) -> Result<
 pub struct Lenient {
     /// For a duplicate field, the last value wins.
     pub value: Value,
-    /// Error messages for duplicate fields. For JSON, up to [`MAX_DUPLICATES`] by path; for YAML, the first by line
-    /// number.
+    /// Error messages for duplicate fields, up to [`MAX_DUPLICATES`]: by path for JSON, by line number for YAML.
     pub duplicates: Vec<String>,
 }
 
@@ -75,18 +75,28 @@ pub fn json(bytes: &[u8]) -> Result<Value, Status> {
     Ok(value)
 }
 
-/// Decodes one YAML document, recording the first duplicate field instead of rejecting it.
+/// Decodes concatenated JSON objects, as `jq` prints them. Returns `None` for any other text, or one that may have more
+/// than `max_nodes` nodes.
+pub(super) fn json_stream(text: &str, max_nodes: usize) -> Option<Values> {
+    if !text.trim_start().starts_with('{') || text.matches([',', ':', '[', '{']).count() > max_nodes {
+        return None;
+    }
+    let duplicates = RefCell::new(Vec::new());
+    let builder = ValueBuilder { depth: 0, position: &Position::Root, duplicates: Some(&duplicates) };
+    let mut documents = Vec::new();
+    let mut rest = text.trim_end();
+    while !rest.is_empty() {
+        let mut reader = serde_json::Deserializer::from_str(rest);
+        documents.push(builder.deserialize(&mut reader).ok().filter(Value::is_object)?);
+        rest = rest.get(reader.into_iter::<Value>().byte_offset()..)?;
+    }
+    Some(Values { documents, duplicates: duplicates.into_inner() })
+}
+
+/// Decodes one YAML document, recording duplicate fields instead of rejecting them.
 pub fn lenient_yaml(bytes: &[u8]) -> Result<Lenient, Status> {
-    let text = yaml_text(bytes)?;
-    let (documents, duplicates) = match read_yaml::<Unique>(text, DuplicateKeyPolicy::Error) {
-        Err(serde_saphyr::Error::DuplicateMappingKey { key, location }) => {
-            let (line, key) = (location.line(), key.unwrap_or_default());
-            let message = format!("line {line}: key \"{key}\" already set in map");
-            (read_yaml::<Value>(text, DuplicateKeyPolicy::LastWins), vec![message])
-        }
-        read => (read, Vec::new()),
-    };
-    Ok(Lenient { value: single_document(documents.map_err(invalid_yaml)?)?, duplicates })
+    let Values { documents, duplicates } = read_yaml(bytes)?;
+    Ok(Lenient { value: single_document(documents)?, duplicates })
 }
 
 /// Decodes one YAML document. Duplicate fields are an error.
@@ -103,7 +113,8 @@ fn single_document(mut documents: Vec<Value>) -> Result<Value, Status> {
 }
 
 fn yaml_documents(bytes: &[u8]) -> Result<Vec<Value>, Status> {
-    read_yaml::<Unique>(yaml_text(bytes)?, DuplicateKeyPolicy::Error).map_err(invalid_yaml)
+    let Values { documents, duplicates } = read_yaml(bytes)?;
+    duplicates.first().map_or(Ok(documents), |first| Err(invalid_yaml(format!("duplicate key: {first}"))))
 }
 
 /// Decodes YAML documents or one JSON value into objects, without checking for required fields. A List is expanded to
@@ -118,24 +129,12 @@ fn yaml_text(bytes: &[u8]) -> Result<&str, Status> {
     std::str::from_utf8(bytes).map_err(|e| Status::bad_request(format!("the body is not UTF-8: {e}")))
 }
 
-fn invalid_yaml(error: serde_saphyr::Error) -> Status {
-    Status::bad_request(format!("invalid YAML: {}", YamlError::from(error)))
+fn invalid_yaml(error: impl fmt::Display) -> Status {
+    Status::bad_request(format!("invalid YAML: {error}"))
 }
 
-fn read_yaml<T>(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<Value>, serde_saphyr::Error>
-where
-    T: DeserializeOwned + Into<Value>,
-{
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! { max_depth: MAX_YAML_DEPTH },
-        // Kubernetes manifests use YAML 1.1, where `0644` is octal and `yes` is a boolean.
-        legacy_octal_numbers: true,
-        strict_booleans: false,
-        with_snippet: false,
-        duplicate_keys: duplicates,
-    };
-    let documents: Vec<T> = serde_saphyr::from_multiple_with_options(text, options)?;
-    Ok(documents.into_iter().map(Into::into).filter(|value| !value.is_null()).collect())
+fn read_yaml(bytes: &[u8]) -> Result<Values, Status> {
+    yaml_values(yaml_text(bytes)?, Reader::Master, MAX_YAML_NODES).map_err(invalid_yaml)
 }
 
 fn check_size(bytes: &[u8]) -> Result<(), Status> {
@@ -144,12 +143,6 @@ fn check_size(bytes: &[u8]) -> Result<(), Status> {
 
 /// A value without duplicate keys in any of its objects.
 struct Unique(Value);
-
-impl From<Unique> for Value {
-    fn from(Unique(value): Unique) -> Self {
-        value
-    }
-}
 
 impl<'de> Deserialize<'de> for Unique {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

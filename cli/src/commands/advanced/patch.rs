@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
-use xebec_cli_input::{text, yaml};
+use xebec_cli_input::text;
 use xebec_kustomize::local_patch::patched;
 use xebec_proto::v1::Representation;
 use xebec_proto::v1::patch_request::Type;
@@ -14,6 +14,7 @@ use crate::commands::selection::{SelectedObject, choose};
 use crate::commands::show;
 use crate::commands::tally::Tally;
 use crate::manifest;
+use crate::manifest::parse_fragment;
 
 pub(crate) async fn run(connection: &Connection, arguments: PatchArguments) -> Result<()> {
     let patch = read(&arguments)?;
@@ -39,7 +40,7 @@ fn read(arguments: &PatchArguments) -> Result<Value> {
             text::read(path).with_context(|| format!("unable to read patch file {}", path.display()))?
         }
     };
-    let patch: Value = yaml::parse_single(&text).context("the patch is neither JSON nor YAML")?;
+    let patch: Value = parse_fragment(&text).context("the patch is neither JSON nor YAML")?;
     ensure!(!patch.is_null(), "must specify --patch or --patch-file containing the contents of the patch");
     Ok(patch)
 }

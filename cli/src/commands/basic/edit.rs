@@ -8,13 +8,14 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use xebec_cli_input::{text, yaml};
+use xebec_cli_input::text;
 use xebec_proto::v1::Representation;
 
 use crate::args::{Connection, DryRun, EditArguments, Output};
 use crate::client::Session;
 use crate::commands::selection::{SelectedObject, choose};
 use crate::commands::show_as;
+use crate::manifest::parse_fragment;
 use crate::{error_hints, merge, print};
 
 const EDIT_HEADER: &str = "# Lines beginning with # are ignored. An unchanged or empty file aborts the edit.\n";
@@ -73,7 +74,7 @@ async fn send(
     edited: &str,
     arguments: &EditArguments,
 ) -> Result<&'static str> {
-    let mut wanted: Value = yaml::parse_single(edited)?;
+    let mut wanted: Value = parse_fragment(edited)?;
     if arguments.save_config {
         wanted = merge::with_last_applied(&wanted);
     }

@@ -83,8 +83,21 @@ pub fn is_manifest(path: &Path) -> bool {
 
 /// Parses the objects in `text`. Empty documents are skipped.
 pub fn parse(text: &str, origin: &str, reader: Reader) -> Result<Vec<Manifest>, ManifestError> {
-    let documents: Vec<Value> =
-        yaml::documents(text, reader).map_err(|reason| ManifestError::Syntax { origin: origin.to_owned(), reason })?;
+    parse_with_warnings(text, origin, reader, drop)
+}
+
+/// Like [`parse`], and calls `warn` for each repeated key.
+pub fn parse_with_warnings(
+    text: &str,
+    origin: &str,
+    reader: Reader,
+    mut warn: impl FnMut(String),
+) -> Result<Vec<Manifest>, ManifestError> {
+    let yaml::Values { documents, duplicates } =
+        yaml::values(text, reader).map_err(|reason| ManifestError::Syntax { origin: origin.to_owned(), reason })?;
+    for duplicate in duplicates {
+        warn(format!("{origin}: {duplicate}; the last value is used"));
+    }
     let several = documents.len() > 1;
     let numbered = documents.into_iter().enumerate().filter(|(_, document)| !document.is_null());
     let named = numbered.flat_map(|(index, document)| {

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
-use xebec_cli_input::yaml;
 use xebec_proto::v1::Representation;
 
 use crate::args::{
@@ -14,6 +13,7 @@ use crate::commands::selection::{SelectedObject, choose};
 use crate::commands::tally::Tally;
 use crate::commands::{files, show_as};
 use crate::manifest::Manifest;
+use crate::manifest::parse_fragment;
 use crate::merge::{self, LAST_APPLIED};
 use crate::print;
 
@@ -100,7 +100,7 @@ async fn edit(connection: &Connection, arguments: &EditLastArguments) -> Result<
 async fn edit_one(session: &Session, selected: &SelectedObject, arguments: &EditLastArguments) -> Result<&'static str> {
     let (_, last) = get_last_applied(session, selected).await?;
     let send = async |edited: &str| {
-        let config: Value = yaml::parse_single(edited)?;
+        let config: Value = parse_fragment(edited)?;
         ensure!(config.is_object(), "the configuration must be an object");
         session.merge(selected.target.clone(), &patch(&config), false).await
     };

@@ -4,13 +4,14 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use xebec_cli_input::{text, yaml};
+use xebec_cli_input::text;
 use xebec_kinds::patch::PatchKind;
 use xebec_kustomize::local_patch::patched;
 
 use super::profile::{DebugStyle, apply_profile};
 use crate::args::DebugArguments;
 use crate::commands::basic::run::pairs;
+use crate::manifest::parse_fragment;
 
 /// Fields that a `--custom` file may not set.
 const NON_CUSTOMIZABLE_FIELDS: [&str; 5] = ["name", "command", "image", "lifecycle", "volumeDevices"];
@@ -55,7 +56,7 @@ pub(super) fn configure(container: &mut Value, arguments: &DebugArguments, style
 
 /// Applies a `--custom` file to the container as a strategic merge patch.
 fn customize(container: &mut Value, path: &Path) -> Result<()> {
-    let mut custom: Value = yaml::parse_single(&text::read(path)?)?;
+    let mut custom: Value = parse_fragment(&text::read(path)?)?;
     ensure!(custom.is_object(), "the file must contain a partial container spec");
     let fixed = NON_CUSTOMIZABLE_FIELDS.iter().find(|field| !custom[**field].is_null());
     ensure!(fixed.is_none(), "{} cannot be set in this file", fixed.copied().unwrap_or_default());
