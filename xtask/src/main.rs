@@ -23,6 +23,7 @@ mod conformance;
 mod deny;
 mod endurance;
 mod exports;
+mod kustomize;
 mod package;
 mod programs;
 mod runtimes;
@@ -143,6 +144,8 @@ enum Command {
     /// Run the Kubernetes conformance tests on a local cluster and write the results to
     /// docs/compatibility/conformance.tsv
     Conformance(conformance::Options),
+    /// Build every kustomization in directory trees with Xebec and with kubectl, and compare the objects
+    Kustomize(kustomize::Options),
     /// Build third-party software such as cert-manager, install it on a local cluster, and check that it works
     Programs(programs::Options),
     /// Upgrade a cluster under load from one version to another, and report the impact on its clients
@@ -202,6 +205,7 @@ fn run(command: Command) -> Result<()> {
         Command::Compatibility { peer: true } => compatibility::compare_with_kube_apiserver(),
         Command::Compatibility { peer: false } => compatibility::run(),
         Command::Conformance(options) => conformance::run(&options),
+        Command::Kustomize(options) => kustomize::run(&options),
         Command::Programs(options) => programs::run(&options),
         Command::Upgrade(options) => upgrade::run(&options),
         Command::Churn(options) => churn::run(&options),
