@@ -16,8 +16,15 @@ use xebec_integration_tests::clients::Clients;
 const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 const BUILD_TIMEOUT: &str = "120s";
 /// Xebec's messages for the fields that docs/differences/kubectl.md lists as unsupported.
-const UNSUPPORTED_FIELD_MESSAGES: [&str; 3] =
-    ["openapi: only version", "transformerAnnotations are not supported", "is not supported as a plugin"];
+const UNSUPPORTED_FIELD_MESSAGES: [&str; 7] = [
+    "openapi: only version",
+    "transformerAnnotations are not supported",
+    "needsHashSuffix is supported only",
+    "originAnnotations are not supported",
+    "is not supported as a plugin",
+    "generators: unknown field",
+    "transformers: unknown field",
+];
 
 #[derive(Args)]
 pub(crate) struct Options {

@@ -13,7 +13,7 @@ use crate::generate::hash;
 use crate::helm::{self, Helm};
 use crate::model::Kustomization;
 use crate::plugins::{self, PluginOptions};
-use crate::resource::{Origin, Resource};
+use crate::resource::Resource;
 use crate::root::{KustomizationRoot, LoadRestriction, parse};
 use crate::{build_metadata, generate, manifest, order, patches, references, replacements, transform, vars};
 
@@ -23,6 +23,22 @@ const COMPONENT: &str = "Component";
 const OPENAPI_VERSION: &str = "v1.21.2";
 /// The file names that kustomize looks for.
 const KUSTOMIZATION_FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+/// Set to `enabled`, gives an object from a file the hash suffix of a generated one.
+const NEEDS_HASH_ANNOTATION: &str = "internal.config.kubernetes.io/needsHashSuffix";
+/// Annotations that kustomize and related tools leave in files, and that a build removes.
+const BUILD_ANNOTATIONS: [&str; 11] = [
+    NEEDS_HASH_ANNOTATION,
+    "internal.config.kubernetes.io/generatorBehavior",
+    "alpha.config.kubernetes.io/transformations",
+    "config.k8s.io/id",
+    "config.kubernetes.io/index",
+    "config.kubernetes.io/origin",
+    "config.kubernetes.io/path",
+    "internal.config.kubernetes.io/id",
+    "internal.config.kubernetes.io/index",
+    "internal.config.kubernetes.io/path",
+    "internal.config.kubernetes.io/seqindent",
+];
 /// Limit on the nesting of bases; deeper nesting indicates a cycle.
 const MAX_DEPTH: usize = 30;
 /// Limit on the kustomizations in one build. A few levels that each include a base twice would expand to billions.
@@ -49,7 +65,7 @@ struct BuildContext<'a> {
 #[derive(Default)]
 struct ResourceAccumulator {
     resources: Vec<Resource>,
-    /// Additional field specs from these kustomizations, inherited by those that use them as bases.
+    /// The field specs of these kustomizations, inherited by those that use them as bases.
     fields: FieldSpecs,
 }
 
@@ -68,13 +84,6 @@ impl ResourceAccumulator {
         self.fields.add(fields);
         Ok(())
     }
-
-    /// Returns the default field specs plus the additional ones.
-    fn all_fields(&self) -> FieldSpecs {
-        let mut fields = DEFAULT_FIELD_SPECS.clone();
-        fields.add(&self.fields);
-        fields
-    }
 }
 
 /// Builds the kustomization in `dir`. Objects are sorted for creation unless `sortOptions` specifies otherwise.
@@ -87,17 +96,40 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<Vec<Value>, Kustomize
         0,
         &mut BuildContext { options, remaining: MAX_KUSTOMIZATIONS },
     )?;
-    let (fields, mut resources) = (accumulator.all_fields(), accumulator.resources);
+    let (fields, mut resources) = (accumulator.fields, accumulator.resources);
+    mark_hashed(&root, &mut resources)?;
     for resource in resources.iter_mut().filter(|resource| resource.is_hashed) {
         let name = format!("{}-{}", resource.name(), hash::of_generated(&resource.object));
         resource.rename(name);
     }
     references::update(&fields, &mut resources).map_err(|error| root.error(error.to_string()))?;
     vars::resolve(&root, &fields, &mut resources)?;
+    for resource in &mut resources {
+        if let Some(Value::Object(annotations)) = resource.object.pointer_mut("/metadata/annotations") {
+            annotations.retain(|name, _| !BUILD_ANNOTATIONS.contains(&name.as_str()));
+        }
+        resource.normalize_annotations();
+    }
     resources.retain(|resource| !is_local(&resource.object));
     build_metadata::annotate(&root, &top.kustomization.build_metadata, &mut resources)?;
     order::sort(&root, top.kustomization.sort_options.as_ref(), &mut resources)?;
     Ok(resources.into_iter().map(|resource| resource.object).collect())
+}
+
+/// For other kinds, kustomize hashes its parser's internal state, which cannot be reproduced.
+fn mark_hashed(root: &KustomizationRoot<'_>, resources: &mut [Resource]) -> Result<(), KustomizeError> {
+    for resource in resources {
+        if resource.object["metadata"]["annotations"][NEEDS_HASH_ANNOTATION] != "enabled" {
+            continue;
+        }
+        let [_, kind, _, name] = resource.id();
+        if !matches!(kind, "ConfigMap" | "Secret") {
+            let problem = "is supported only on ConfigMaps and Secrets; pipe the output of `kubectl kustomize`";
+            return Err(root.error(format!("{kind} {name}: the annotation {NEEDS_HASH_ANNOTATION} {problem}")));
+        }
+        resource.is_hashed = true;
+    }
+    Ok(())
 }
 
 /// Whether an object is local config, used only by its kustomization, such as the source of a replacement.
@@ -160,32 +192,44 @@ impl LoadedKustomization {
         for entry in kustomization.resources.iter().chain(&kustomization.bases) {
             accumulator.add(load_resource(&root, entry, depth, context)?);
         }
+        let mut configured = ResourceAccumulator::default();
         for entry in &kustomization.configurations {
             let path = root.file(entry)?;
-            accumulator.add_field_specs(&path, &parse(&path)?)?;
+            configured.add_field_specs(&path, &parse(&path)?)?;
         }
+        let mut own_fields = DEFAULT_FIELD_SPECS.clone();
+        own_fields.add(&configured.fields);
+        accumulator.fields.add(&own_fields);
         for entry in &kustomization.crds {
             let path = root.file(entry)?;
             accumulator.add_field_specs(&path, &crds::fields(&parse(&path)?))?;
         }
         self.generate(&mut accumulator.resources, context.options)?;
+        let plugin_options = context.options.plugins.as_ref();
+        let mut configs = |field, entries| {
+            plugins::load_configs(field, entries, |entry| Ok(load_resource(&root, entry, depth, context)?.resources))
+        };
+        let generators = configs("generators", &kustomization.generators)?;
+        let transformers = configs("transformers", &kustomization.transformers)?;
+        let validators = configs("validators", &kustomization.validators)?;
+        plugins::run_generators(&root, generators, plugin_options, &mut accumulator.resources)?;
         for entry in &kustomization.components {
             reject_remote(entry)?;
             accumulator = build_layer(&self.dir.join(entry), Some(accumulator), depth + 1, context)?;
         }
-        let (fields, resources) = (accumulator.all_fields(), &mut accumulator.resources);
+        let (fields, resources) = (accumulator.fields.clone(), &mut accumulator.resources);
         patches::apply(&root, kustomization, resources)?;
         transform::name(kustomization, &fields, resources);
         patches::apply_each(&root, &kustomization.patches_json, resources)?;
         transform::apply_replicas_and_images(&root, kustomization, &fields, resources)?;
         replacements::apply(&root, kustomization, resources)?;
-        plugins::run_transformers(&root, kustomization, context.options.plugins.as_ref(), resources)?;
-        plugins::run_validators(&root, kustomization, context.options.plugins.as_ref(), resources)?;
+        plugins::run_transformers(&root, transformers, plugin_options, resources)?;
+        plugins::run_validators(&root, validators, plugin_options, resources)?;
         vars::register(&root, kustomization, resources)?;
         Ok(accumulator)
     }
 
-    /// Adds the objects from Helm charts, generators and generator plugins.
+    /// Adds the objects from Helm charts and generators.
     fn generate(&self, resources: &mut Vec<Resource>, options: &BuildOptions) -> Result<(), KustomizeError> {
         let (root, kustomization) = (self.root(options), &self.kustomization);
         let before = resources.len();
@@ -199,7 +243,7 @@ impl LoadedKustomization {
         generate::add(&root, kustomization, resources)?;
         // kustomize puts chart objects after the generated ones, which is visible in unsorted output.
         resources[before..].rotate_left(charts);
-        plugins::run_generators(&root, kustomization, options.plugins.as_ref(), resources)
+        Ok(())
     }
 }
 
@@ -223,15 +267,11 @@ fn load_resource(
     if path.is_dir() {
         return build_layer(&path, None, depth + 1, context);
     }
-    let path = root.file(entry)?;
-    let objects = manifest::read_file(&path)?;
-    let origin = Some(Origin { path, generator: None });
-    let new = |object| Resource { origin: origin.clone(), ..Resource::new(object) };
-    let resources = objects.into_iter().map(|manifest| new(manifest.object)).collect();
+    let resources = manifest::read_resources(&root.file(entry)?)?;
     Ok(ResourceAccumulator { resources, ..ResourceAccumulator::default() })
 }
 
 fn reject_remote(entry: &str) -> Result<(), KustomizeError> {
-    let is_remote = entry.contains("://") || entry.starts_with("github.com/");
+    let is_remote = entry.contains("://") || entry.starts_with("github.com/") || entry.starts_with("git@");
     if is_remote { Err(KustomizeError::Remote(entry.to_owned())) } else { Ok(()) }
 }

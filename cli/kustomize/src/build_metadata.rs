@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 use crate::error::KustomizeError;
-use crate::resource::{Origin, Resource};
+use crate::resource::{Origin, PLUGIN_GENERATOR, Resource};
 use crate::root::KustomizationRoot;
 
 /// The kustomize version in kubectl 1.35, whose output this implementation matches.
@@ -26,6 +26,12 @@ pub(crate) fn annotate(
             put(&mut resource.object, "labels", "app.kubernetes.io/managed-by", MANAGED_BY);
         }
         if let Some(origin) = resource.origin.as_ref().filter(|_| is_wanted("originAnnotations")) {
+            if origin.generator == Some(PLUGIN_GENERATOR) {
+                let fix = "use configMapGenerator or secretGenerator";
+                return Err(
+                    root.error(format!("buildMetadata: originAnnotations are not supported with generators; {fix}"))
+                );
+            }
             put(&mut resource.object, "annotations", "config.kubernetes.io/origin", &origin.text(root.dir));
         }
     }

@@ -10,10 +10,10 @@ use xebec_cli_input::yaml::or_default;
 use crate::error::KustomizeError;
 use crate::fields::{FieldSpec, FieldSpecs};
 use crate::model::{Image, Kustomization, Patch, PatchOptions, Replacement, Replicas, Target};
-use crate::resource::Resource;
+use crate::resource::{PLUGIN_GENERATOR, Resource};
 use crate::root::KustomizationRoot;
 use crate::transform::{self, NamespaceOptions, RoleBindingSubjects};
-use crate::{lenient, patches, replacements};
+use crate::{generate, lenient, patches, replacements};
 
 /// The union of the configuration fields of all built-in transformers.
 #[derive(Debug, Default, Deserialize)]
@@ -55,6 +55,11 @@ pub(crate) fn apply(
     config: &Value,
     resources: &mut Vec<Resource>,
 ) -> Result<(), KustomizeError> {
+    if let Some(kind @ ("HashTransformer" | "ValueAddTransformer")) = config["kind"].as_str() {
+        return Err(root.error(format!(
+            "transformers: built-in {kind} is not supported as a plugin; pipe the output of `kubectl kustomize`"
+        )));
+    }
     let config: TransformerConfig =
         lenient::from_value(config.clone()).map_err(|error| root.error(format!("transformers: {error}")))?;
     let (specs, mut fields, mut kustomization) = (config.field_specs, FieldSpecs::default(), Kustomization::default());
@@ -66,6 +71,12 @@ pub(crate) fn apply(
         "LabelTransformer" => (fields.common_labels, kustomization.common_labels) = (specs, config.labels),
         "PrefixTransformer" => (fields.name_prefix, kustomization.name_prefix) = (specs, config.prefix),
         "SuffixTransformer" => (fields.name_suffix, kustomization.name_suffix) = (specs, config.suffix),
+        "PrefixSuffixTransformer" => {
+            fields.name_prefix.clone_from(&specs);
+            fields.name_suffix = specs;
+            kustomization.name_prefix = config.prefix;
+            kustomization.name_suffix = config.suffix;
+        }
         "ImageTagTransformer" => (fields.images, kustomization.images) = (specs, vec![config.image_tag]),
         "ReplicaCountTransformer" => (fields.replicas, kustomization.replicas) = (specs, vec![config.replica]),
         "ReplacementTransformer" => kustomization.replacements = config.replacements,
@@ -98,4 +109,30 @@ pub(crate) fn apply(
     transform::name(&kustomization, &fields, resources);
     transform::apply_replicas_and_images(root, &kustomization, &fields, resources)?;
     replacements::apply(root, &kustomization, resources)
+}
+
+/// Runs a `ConfigMapGenerator` or `SecretGenerator`, whose name and namespace default to those in its metadata.
+pub(crate) fn generate(
+    root: &KustomizationRoot<'_>,
+    config: &Value,
+    resources: &mut Vec<Resource>,
+) -> Result<(), KustomizeError> {
+    let mut args = config.as_object().cloned().unwrap_or_default();
+    args.retain(|field, _| !matches!(field.as_str(), "apiVersion" | "kind" | "metadata"));
+    for field in ["name", "namespace"] {
+        args.entry(field).or_insert_with(|| config["metadata"][field].clone());
+    }
+    let args = lenient::from_value(Value::Object(args)).map_err(|error| root.error(format!("generators: {error}")))?;
+    let mut kustomization = Kustomization::default();
+    if config["kind"] == "SecretGenerator" {
+        kustomization.secret_generator.push(args);
+    } else {
+        kustomization.config_map_generator.push(args);
+    }
+    let before = resources.len();
+    generate::add(root, &kustomization, resources)?;
+    for origin in resources.iter_mut().skip(before).filter_map(|resource| resource.origin.as_mut()) {
+        origin.generator = Some(PLUGIN_GENERATOR);
+    }
+    Ok(())
 }

@@ -1,5 +1,10 @@
 //! The built-in kinds that kustomize knows: those of Kubernetes 1.21. It treats newer ones as custom resources.
 
+use serde_json::Value;
+use xebec_kinds::schema::{self, ValueType};
+
+/// Keyed lists that were added to those kinds later, and that a patch therefore replaces.
+pub(crate) const NEWER_LISTS: [&str; 3] = ["matchConditions", "resourceClaims", "schedulingGates"];
 /// Cluster-scoped kinds by group, in the versions `v1` and `v1beta1`.
 const CLUSTER_SCOPED: [(&str, &[&str]); 10] = [
     ("", &["ComponentStatus", "Namespace", "Node", "PersistentVolume"]),
@@ -27,4 +32,16 @@ pub(crate) fn is_cluster_scoped(api_version: &str, kind: &str) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns the type whose merge keys apply to an object. Removed beta versions have the keys of `v1`.
+pub(crate) fn shape(object: &Value) -> Option<ValueType> {
+    let kind = object["kind"].as_str()?;
+    let (group, version) = group_and_version(object["apiVersion"].as_str()?);
+    let is_known = match (group, version) {
+        ("admissionregistration.k8s.io", _) => kind.ends_with("WebhookConfiguration"),
+        (_, "v1beta1") => group != "apps",
+        _ => version == "v1",
+    };
+    schema::builtin().of_kind(group, "v1", kind).filter(|_| is_known).map(ValueType::Object)
 }

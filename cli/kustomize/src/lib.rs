@@ -5,6 +5,7 @@
 //! build           loads the layers and runs the steps below in order
 //! root            a kustomization's directory and its load restriction
 //! manifest        parses the objects in a file
+//! notation        where kustomize reads YAML differently from kubectl
 //! resource        an object while it is being built
 //! error           the error type
 //! model           the kustomization schema
@@ -14,6 +15,7 @@
 //! helm            Helm chart inflation
 //! patches         patches and their targets
 //! local_patch     applies a patch as the API server would
+//! json_patch      JSON patches
 //! merge           strategic merge patches
 //! transform       namespaces, names, labels, replicas, images
 //! replacements    copies values between objects
@@ -35,6 +37,7 @@
 // Modules in layers, lowest first: each uses only earlier groups.
 
 mod kinds;
+mod notation;
 
 mod error;
 mod fields;
@@ -44,6 +47,7 @@ mod merge;
 mod path;
 mod resource;
 
+mod json_patch;
 mod model;
 mod references;
 mod root;
@@ -52,9 +56,10 @@ mod build_metadata;
 pub mod generate;
 mod manifest;
 mod order;
-mod patches;
 mod transform;
 mod vars;
+
+mod patches;
 
 mod helm;
 mod replacements;

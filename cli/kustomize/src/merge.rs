@@ -8,15 +8,16 @@ use anyhow::{bail, ensure};
 use serde_json::{Map, Value, json};
 use xebec_kinds::schema::{self, ApplyRule, Field, MergeRule, ValueType};
 
+use crate::kinds;
+use crate::notation::Notation;
+
+const SERVER_ONLY_DIRECTIVES: [&str; 3] = ["$setElementOrder/", "$deleteFromPrimitiveList/", "$retainKeys"];
 /// The patch directive: `delete`, `replace` or `merge`.
 const PATCH_DIRECTIVE: &str = "$patch";
 
 /// Returns `object` with `patch` applied.
-pub(crate) fn apply_patch(object: &Value, patch: &Value) -> anyhow::Result<Value> {
-    let text = |field: &str| object[field].as_str().unwrap_or_default();
-    let (group, version) = text("apiVersion").split_once('/').unwrap_or(("", text("apiVersion")));
-    let shape = schema::builtin().of_kind(group, version, text("kind")).map(ValueType::Object);
-    Ok(merged(shape.as_ref(), object.clone(), patch)?.unwrap_or_default())
+pub(crate) fn apply_patch(object: &Value, patch: &Value, notation: &Notation) -> anyhow::Result<Value> {
+    Ok(merged(None, object.clone(), patch, notation)?.unwrap_or_default())
 }
 
 /// Whether the patch has directives that only the API server supports and kubectl generates: list orders and keys to
@@ -25,46 +26,79 @@ pub(crate) fn has_server_only_directives(patch: &Value) -> bool {
     match patch {
         Value::Array(items) => items.iter().any(has_server_only_directives),
         Value::Object(fields) => fields.iter().any(|(name, value)| {
-            (name.starts_with('$') && name != PATCH_DIRECTIVE) || has_server_only_directives(value)
+            SERVER_ONLY_DIRECTIVES.iter().any(|directive| name.starts_with(directive))
+                || has_server_only_directives(value)
         }),
         _ => false,
     }
 }
 
 /// Merges one value. Returns `None` if the patch deletes it.
-fn merged(shape: Option<&ValueType>, old: Value, patch: &Value) -> anyhow::Result<Option<Value>> {
+fn merged(shape: Option<&ValueType>, old: Value, patch: &Value, notation: &Notation) -> anyhow::Result<Option<Value>> {
     let Value::Object(changes) = patch else { return Ok(Some(patch.clone()).filter(|patch| !patch.is_null())) };
+    // A built-in object has its merge keys even inside a custom resource.
+    let own_shape = kinds::shape(&old);
+    let shape = shape.or(own_shape.as_ref());
     let mut fields = match (changes.get(PATCH_DIRECTIVE).and_then(Value::as_str), old) {
         (Some("delete"), _) => return Ok(None),
         (None | Some("merge"), Value::Object(old)) => old,
         (None | Some("merge" | "replace"), _) => Map::new(),
         (Some(directive), _) => bail!("{PATCH_DIRECTIVE} must be delete, replace or merge, not {directive}"),
     };
+    // A patch also removes blank fields and repeated list items from the parts that it does not name.
+    fields.retain(|name, value| !value.is_null() || !notation.is_blank(name));
+    for (name, value) in fields.iter_mut().filter(|(name, _)| !changes.contains_key(*name)) {
+        let no_change = match value {
+            Value::Object(_) => json!({}),
+            Value::Array(_) if is_merged_list(known_field(shape, name)) => json!([]),
+            _ => continue,
+        };
+        *value = field(shape, name, value.take(), &no_change, notation)?.unwrap_or_default();
+    }
     for (name, change) in changes.iter().filter(|(name, _)| *name != PATCH_DIRECTIVE) {
         let old = fields.remove(name).unwrap_or_default();
-        if let Some(new) = field(shape, name, old, change)? {
+        if let Some(new) = field(shape, name, old, change, notation)? {
             fields.insert(name.clone(), new);
         }
     }
     Ok(Some(Value::Object(fields)))
 }
 
-fn field(shape: Option<&ValueType>, name: &str, old: Value, change: &Value) -> anyhow::Result<Option<Value>> {
-    let known = match shape {
-        Some(ValueType::Object(id)) => schema::builtin().get(*id).field(name),
-        Some(ValueType::Map(item)) => return merged(Some(item), old, change),
-        _ => None,
-    };
+fn known_field(shape: Option<&ValueType>, name: &str) -> Option<&'static Field> {
+    let Some(ValueType::Object(id)) = shape else { return None };
+    schema::builtin().get(*id).field(name).filter(|_| !kinds::NEWER_LISTS.contains(&name))
+}
+
+fn is_merged_list(field: Option<&Field>) -> bool {
+    matches!(field, Some(Field { merge: MergeRule::Key(_) | MergeRule::Set, shape: ValueType::List(_), .. }))
+}
+
+fn field(
+    shape: Option<&ValueType>,
+    name: &str,
+    old: Value,
+    change: &Value,
+    notation: &Notation,
+) -> anyhow::Result<Option<Value>> {
+    // The new value inherits the quotes of the old one.
+    if (change.is_number() || change.is_boolean()) && old.as_str().is_some_and(|old| notation.is_quoted(name, old)) {
+        return Ok(Some(Value::from(change.to_string())));
+    }
+    if let Some(ValueType::Map(item)) = shape {
+        return merged(Some(item), old, change, notation);
+    }
+    let known = known_field(shape, name);
     match (known, change) {
+        (_, Value::Array(items)) if is_merged_list(known) && items.contains(&directive("delete")) => Ok(None),
         (Some(Field { merge: MergeRule::Key(key), shape: ValueType::List(item), apply, .. }), Value::Array(items)) => {
             let keys: Vec<&str> = match apply {
                 ApplyRule::Map(keys) => keys.iter().map(|key| &**key).collect(),
                 _ => vec![&**key],
             };
-            list(item, &keys, old, items).map(Some)
+            list(item, &keys, old, items, notation).map(Some)
         }
         (Some(Field { merge: MergeRule::Set, .. }), Value::Array(items)) => Ok(Some(set(old, items))),
-        _ => merged(known.map(|known| &known.shape), old, change),
+        _ => merged(known.map(|known| &known.shape), old, change, notation),
     }
 }
 
@@ -72,30 +106,73 @@ fn field(shape: Option<&ValueType>, name: &str, old: Value, change: &Value) -> a
 fn set(old: Value, items: &[Value]) -> Value {
     let mut merged = items.to_vec();
     let old = old.as_array().into_iter().flatten();
-    merged.extend(old.filter(|known| !items.contains(known)).cloned());
+    merged.extend(old.filter(|known| !items.contains(known) && !items.contains(&directive("replace"))).cloned());
+    merged.retain(|item| item.get(PATCH_DIRECTIVE).is_none());
     Value::Array(merged)
 }
 
-fn list(shape: &ValueType, keys: &[&str], old: Value, items: &[Value]) -> anyhow::Result<Value> {
-    let replaces = |item: &Value| *item == json!({ PATCH_DIRECTIVE: "replace" });
-    let mut old: Vec<Option<Value>> = match old {
-        Value::Array(old) if !items.iter().any(replaces) => old.into_iter().map(Some).collect(),
+/// Returns the list item that gives a directive for the whole list.
+fn directive(word: &str) -> Value {
+    json!({ PATCH_DIRECTIVE: word })
+}
+
+fn list(shape: &ValueType, keys: &[&str], old: Value, items: &[Value], notation: &Notation) -> anyhow::Result<Value> {
+    let mut old = match old {
+        Value::Array(old) if !items.contains(&directive("replace")) => old,
         _ => Vec::new(),
     };
-    let keys = used_keys(keys, old.iter().flatten().chain(items));
-    let mut first = Vec::new();
-    for change in items.iter().filter(|item| !replaces(item)) {
-        ensure!(keys.iter().any(|key| !change[*key].is_null()), "an item has no {}: {change}", keys.join(", "));
-        let index = old.iter().position(|known| known.as_ref().is_some_and(|known| is_same(&keys, known, change)));
-        let before = index.and_then(|index| old[index].take()).unwrap_or_default();
-        let after = merged(Some(shape), before, change)?;
-        match index {
-            Some(index) if keys.len() > 1 => old[index] = after,
-            _ => first.extend(after),
+    let is_new_list = old.is_empty();
+    let keys = used_keys(keys, old.iter().chain(items));
+    for item in old.iter_mut().filter(|item| item.is_object()) {
+        *item = merged(Some(shape), item.take(), &json!({}), notation)?.unwrap_or_default();
+    }
+    let mut result = Vec::new();
+    for (position, change) in items.iter().enumerate() {
+        let is_changed = |known: &Value| is_same(&keys, known, change);
+        let is_repeated = !is_new_list && items[..position].iter().any(is_changed);
+        if is_repeated || *change == directive("replace") || *change == directive("merge") {
+            continue;
+        }
+        // A deletion without a key matches every item that the patch has not named yet.
+        if change[PATCH_DIRECTIVE] == "delete" && keys.iter().all(|key| change[*key].is_null()) {
+            old.clear();
+            continue;
+        }
+        ensure!(
+            keys.iter().any(|key| !change[*key].is_null()),
+            "an item has no {}: {change}; add it to the patch",
+            keys.join(", ")
+        );
+        let known = old.iter_mut().find(|known| is_changed(known));
+        // kustomize neither merges nor adds a port that omits the protocol of an existing one.
+        if known.as_ref().is_some_and(|known| keys.iter().any(|key| change[*key].is_null() && !known[*key].is_null())) {
+            continue;
+        }
+        match (merged(Some(shape), known.as_deref().cloned().unwrap_or_default(), change, notation)?, known) {
+            (None, _) => old.retain(|known| !is_changed(known)),
+            (Some(after), Some(known)) => {
+                known.clone_from(&after);
+                result.push(after);
+            }
+            (Some(after), None) => put(&mut result, &keys, after),
         }
     }
-    first.extend(old.into_iter().flatten());
-    Ok(Value::Array(first))
+    for item in old {
+        put(&mut result, &keys, item);
+    }
+    Ok(Value::Array(result))
+}
+
+/// Adds an item, or replaces the one with the same keys: in place if there is one key, otherwise at the end.
+fn put(items: &mut Vec<Value>, keys: &[&str], item: Value) {
+    let is_repeated = |known: &Value| is_same(keys, known, &item) && keys.iter().all(|key| known[*key] == item[*key]);
+    if keys.len() > 1 {
+        items.retain(|known| !is_repeated(known));
+    }
+    match items.iter().position(is_repeated) {
+        Some(index) => items[index] = item,
+        None => items.push(item),
+    }
 }
 
 /// Returns the keys that at least one item has.
@@ -116,6 +193,10 @@ fn is_same(keys: &[&str], left: &Value, right: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn apply_patch(object: &Value, patch: &Value) -> anyhow::Result<Value> {
+        super::apply_patch(object, patch, &Notation::default())
+    }
 
     fn port(text: &str) -> Value {
         let parts: Vec<&str> = text.split('/').collect();

@@ -37,8 +37,8 @@ impl ResourceNames {
         }
     }
 
-    fn is_or_was(&self, wanted: &FieldSpec) -> bool {
-        self.kinds.iter().any(|kind| wanted.selects(&self.api_version, kind))
+    fn had_kind(&self, wanted: &FieldSpec) -> bool {
+        self.kinds.iter().rev().skip(1).any(|kind| wanted.selects(&self.api_version, kind))
     }
 
     fn shares_scope_with(&self, other: &ResourceNames) -> bool {
@@ -114,8 +114,8 @@ impl<'a> Lookup<'a> {
         let mut candidates = namespace.map_or_else(|| self.visible.to_vec(), |namespace| self.in_namespace(namespace));
         candidates.retain(|candidate| {
             candidate.previous.iter().any(|previous| previous.name == name)
-                && candidate.is_or_was(&self.kind)
-                && self.role.is_none_or(|role| candidate.is_or_was(role))
+                && candidate.had_kind(&self.kind)
+                && self.role.is_none_or(|role| candidate.had_kind(role))
                 && (self.kind.kind == "ServiceAccount" || candidate.shares_scope_with(self.from))
         });
         for allows_none in [true, false] {

@@ -132,7 +132,7 @@ fn value(source: &ReplacementSource, resources: &[Resource]) -> anyhow::Result<V
     let Some(delimiter) = source.options.delimiter() else { return Ok(found.clone()) };
     let text =
         path::text(found).with_context(|| format!("{path} is not a string and cannot be split by a delimiter"))?;
-    let part = usize::try_from(source.options.index).ok().and_then(|index| text.split(delimiter).nth(index));
+    let part = usize::try_from(source.options.index).ok().and_then(|index| text.trim().split(delimiter).nth(index));
     Ok(json!(part.with_context(|| format!("{text:?} has no part {}", source.options.index))?))
 }
 
@@ -141,7 +141,16 @@ fn write(resource: &mut Resource, destination: &ReplacementTarget, value: &Value
     let default_paths = [DEFAULT_FIELD_PATH.to_owned()];
     let paths: &[String] = if destination.field_paths.is_empty() { &default_paths } else { &destination.field_paths };
     for path in paths {
-        let mut put = |target: &mut Value| put(target, options, value);
+        let mut put = |target: &mut Value| {
+            // Labels and annotations are strings, whatever the new value looks like.
+            let is_text = path.starts_with("metadata.annotations.") || path.starts_with("metadata.labels.");
+            // An empty value is null in block style, but a string between braces.
+            let is_braced = *value == "" && path.split('.').any(|field| resource.notation.is_braced(field));
+            if (is_text || is_braced) && target.is_null() {
+                *target = json!("");
+            }
+            put(target, options, value)
+        };
         let found =
             FieldPath::parse(path).edit(&mut resource.object, options.create, &mut put).context(path.clone())?;
         ensure!(found > 0, "field {path} does not exist");
@@ -175,9 +184,9 @@ fn join(target: &Value, delimiter: &str, index: i64, part: &Value) -> anyhow::Re
     let (text, part) = both.context("a delimiter can only split strings, not lists or objects")?;
     let mut parts: Vec<&str> = text.split(delimiter).collect();
     match usize::try_from(index) {
-        Err(_) => parts.insert(0, &part),
-        Ok(index) if index < parts.len() => parts[index] = &part,
-        Ok(_) => parts.push(&part),
+        Err(_) => parts.insert(0, part.trim()),
+        Ok(index) if index < parts.len() => parts[index] = part.trim(),
+        Ok(_) => parts.push(part.trim()),
     }
     Ok(parts.join(delimiter))
 }
@@ -186,6 +195,9 @@ fn join(target: &Value, delimiter: &str, index: i64, part: &Value) -> anyhow::Re
 fn coerce(target: &Value, text: String) -> anyhow::Result<Value> {
     if target.is_string() {
         return Ok(Value::String(text));
+    }
+    if target.is_null() && matches!(text.as_str(), "" | "~" | "null") {
+        return Ok(Value::Null);
     }
     let read = serde_json::from_str(&text).ok().filter(|read: &Value| read.is_number() || read.is_boolean());
     let read = read.unwrap_or(Value::String(text));

@@ -1,10 +1,12 @@
 //! An object while it is being built: its content, its previous names and its origin.
 
 use std::path::PathBuf;
+use std::rc::Rc;
 
 use serde_json::Value;
 
 use crate::kinds;
+use crate::notation::Notation;
 
 /// An object being built, with its build state.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,7 +23,11 @@ pub(crate) struct Resource {
     /// The vars that this object defines, as (name, field path).
     pub(crate) vars: Vec<(String, String)>,
     pub(crate) origin: Option<Origin>,
+    pub(crate) notation: Rc<Notation>,
 }
+
+/// The generator of an object from `generators`, whose configuration file is not tracked.
+pub(crate) const PLUGIN_GENERATOR: &str = "plugin";
 
 /// The origin of an object.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,6 +55,7 @@ impl Resource {
             is_hashed: false,
             vars: Vec::new(),
             origin: None,
+            notation: Rc::default(),
         }
     }
 
@@ -88,6 +95,20 @@ impl Resource {
 
     pub(crate) fn original_name(&self) -> QualifiedName {
         self.previous_names.first().cloned().unwrap_or_else(|| self.qualified_name())
+    }
+
+    pub(crate) fn has_or_had_kind(&self, kind: &str) -> bool {
+        self.kind() == kind || self.previous_kinds.iter().any(|previous| previous == kind)
+    }
+
+    /// Turns all annotations into strings, and removes the field if there are none.
+    pub(crate) fn normalize_annotations(&mut self) {
+        let Some(metadata) = self.object.get_mut("metadata").and_then(Value::as_object_mut) else { return };
+        let Some(Value::Object(mut annotations)) = metadata.remove("annotations") else { return };
+        self.notation.stringify(&mut annotations);
+        if !annotations.is_empty() {
+            metadata.insert("annotations".to_owned(), Value::Object(annotations));
+        }
     }
 
     pub(crate) fn rename(&mut self, name: String) {

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use xebec_cli_input::{text, yaml};
+use xebec_model::encoding::yaml::{Reader, values};
 
 use crate::error::KustomizeError;
-use crate::lenient;
+use crate::{lenient, notation};
 
 /// Which files a kustomization may load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,10 +49,12 @@ pub(crate) fn read(path: &Path) -> Result<String, KustomizeError> {
 
 /// Parses a file, rejecting unknown fields.
 pub(crate) fn parse<T: DeserializeOwned + Default>(path: &Path) -> Result<T, KustomizeError> {
-    let text = read(path)?;
+    let text = notation::translate_end(&read(path)?);
     // The strict parser comes first because its errors have line numbers.
     yaml::parse_single(&text).or_else(|reason| {
-        let parsed = yaml::parse_single(&text).ok().and_then(|value| lenient::from_value(value).ok());
+        // kustomize reads only the first document, and the last value of a repeated key.
+        let first = values(&text, Reader::Command).ok().and_then(|values| values.documents.into_iter().next());
+        let parsed = first.and_then(|value| lenient::from_value(value).ok());
         parsed.ok_or_else(|| KustomizeError::Parse { path: path.to_owned(), reason })
     })
 }

@@ -138,6 +138,61 @@ fn field_names_ignore_case_and_null_is_the_default() {
     check(include_str!("testdata/edge-cases/field-names.txt"));
 }
 
+#[test]
+fn yaml_is_read_as_kustomize_reads_it() {
+    check(include_str!("testdata/edge-cases/notation.txt"));
+}
+
+#[test]
+fn json_patches_are_as_lenient_as_in_kustomize() {
+    check(include_str!("testdata/edge-cases/json-patches.txt"));
+}
+
+#[test]
+fn merge_patches_use_the_schema_and_targets_of_kustomize() {
+    check(include_str!("testdata/edge-cases/merges.txt"));
+}
+
+#[test]
+fn builtin_plugins_may_generate_and_come_from_directories() {
+    check(include_str!("testdata/edge-cases/plugin-directories.txt"));
+}
+
+#[test]
+fn field_spec_for_one_kind_hides_the_general_one() {
+    check(include_str!("testdata/edge-cases/field-specs.txt"));
+}
+
+#[test]
+fn block_scalars_have_the_line_breaks_of_kustomize() {
+    check(include_str!("testdata/edge-cases/block-scalars.txt"));
+}
+
+#[test]
+fn annotations_keep_their_folding_and_may_ask_for_a_hash() {
+    check(include_str!("testdata/edge-cases/annotations.txt"));
+}
+
+#[test]
+fn patch_without_a_protocol_leaves_a_port_that_has_one() {
+    check(include_str!("testdata/edge-cases/ports.txt"));
+}
+
+#[test]
+fn references_match_the_kind_that_an_object_had_under_its_old_name() {
+    check(include_str!("testdata/edge-cases/changed-kind.txt"));
+}
+
+#[test]
+fn null_labels_and_deletions_without_a_key_act_as_in_kustomize() {
+    check(include_str!("testdata/edge-cases/deletions.txt"));
+}
+
+#[test]
+fn empty_value_created_below_an_empty_map_is_a_string() {
+    check(include_str!("testdata/edge-cases/empty-value.txt"));
+}
+
 const WEB: &str = "\
 apiVersion: apps/v1
 kind: Deployment
@@ -332,6 +387,24 @@ fn invalid_and_unsupported_kustomizations_are_explained() {
             .to_string()
             .contains("remote base https://example.org/x is not supported")
     );
+}
+
+#[test]
+fn results_that_would_differ_from_kubectl_are_rejected() {
+    let job = "{kind: Job, metadata: {name: a, annotations: {internal.config.kubernetes.io/needsHashSuffix: enabled}}}";
+    assert_rejected(&[("kustomization.yaml", "resources: [r.yaml]"), ("r.yaml", job)], "needsHashSuffix");
+    assert_rejected(&[("kustomization.yaml", "images: [{name: 'a('}]")], "images: name must be");
+    let generator = "{apiVersion: builtin, kind: SecretGenerator, metadata: {name: a}}";
+    let top = ("kustomization.yaml", "{generators: [g.yaml], buildMetadata: [originAnnotations]}");
+    assert_rejected(&[top, ("g.yaml", generator)], "originAnnotations are not supported");
+}
+
+#[test]
+fn subject_that_fits_accounts_in_two_namespaces_is_rejected() {
+    let other = "{apiVersion: v1, kind: ServiceAccount, metadata: {name: bot, namespace: other}}";
+    let objects = format!("{}---\n{other}", WEB.replace(", namespace: default", ""));
+    let top = ("kustomization.yaml", "{resources: [r.yaml], namePrefix: a-}");
+    assert_rejected(&[top, ("r.yaml", &objects)], "subjects matches a ServiceAccount in several namespaces");
 }
 
 #[test]

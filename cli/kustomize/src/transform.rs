@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::error::KustomizeError;
-use crate::fields::{FieldSpec, FieldSpecs};
+use crate::fields::{FieldSpec, FieldSpecs, extend};
 use crate::model::{Image, Kustomization, Labels};
 use crate::path;
 use crate::resource::Resource;
@@ -15,6 +15,7 @@ use crate::root::KustomizationRoot;
 
 /// Kinds that get no name prefix or suffix, because they are referenced by a fixed name.
 const FIXED_NAME_KINDS: [&str; 3] = ["Namespace", "CustomResourceDefinition", "APIService"];
+const BINDING_KINDS: [&str; 2] = ["RoleBinding", "ClusterRoleBinding"];
 /// The object's own name and namespace, which need special handling.
 const NAME_PATH: &str = "metadata/name";
 const IDENTITY_PATHS: [&str; 2] = [NAME_PATH, "metadata/namespace"];
@@ -113,6 +114,7 @@ pub(crate) fn set_namespace(
         resource.record_name();
         let is_namespace = resource.id()[..2] == ["v1", "Namespace"];
         if is_namespace
+            && !options.only_unset
             && fields.namespace.iter().any(|field| field.path == NAME_PATH && field.applies_to(&resource.object))
         {
             resource.rename(namespace.to_owned());
@@ -120,8 +122,15 @@ pub(crate) fn set_namespace(
         if !is_namespace && resource.is_namespaced() {
             set(&mut resource.object["metadata"]["namespace"]);
         }
-        for field in fields.namespace.iter().filter(|field| !IDENTITY_PATHS.contains(&field.path.as_str())) {
+        let is_subject =
+            |field: &FieldSpec| BINDING_KINDS.contains(&field.kind.as_str()) && field.path == "subjects/namespace";
+        for field in
+            fields.namespace.iter().filter(|field| !IDENTITY_PATHS.contains(&field.path.as_str()) && !is_subject(field))
+        {
             field.edit(&mut resource.object, &mut set);
+        }
+        if !BINDING_KINDS.contains(&resource.kind()) {
+            continue;
         }
         let subjects = resource.object.get_mut("subjects").and_then(Value::as_array_mut).into_iter().flatten();
         for subject in subjects.filter(|subject| subject["kind"] == "ServiceAccount") {
@@ -162,9 +171,10 @@ fn label(object: &mut Value, labels: &Labels, fields: &FieldSpecs) {
         (false, true) => &fields.template_labels,
         (false, false) => &metadata_labels,
     };
-    put_all(object, specs, &labels.pairs);
-    put_all(object, &labels.fields, &labels.pairs);
-    put_all(object, &fields.labels, &labels.pairs);
+    let mut all = labels.fields.clone();
+    extend(&mut all, &fields.labels);
+    extend(&mut all, specs);
+    put_all(object, &all, &labels.pairs);
 }
 
 fn put_all(object: &mut Value, fields: &[FieldSpec], pairs: &BTreeMap<String, String>) {
@@ -173,7 +183,7 @@ fn put_all(object: &mut Value, fields: &[FieldSpec], pairs: &BTreeMap<String, St
     }
     for field in fields {
         field.edit(object, &mut |value| {
-            if value.is_null() {
+            if value.is_null() && field.create {
                 *value = json!({});
             }
             let known = value.as_object_mut().into_iter();

@@ -4,7 +4,11 @@ use std::sync::LazyLock;
 
 use super::{FieldSpec, FieldSpecs, name_references};
 
-pub(crate) static DEFAULT_FIELD_SPECS: LazyLock<FieldSpecs> = LazyLock::new(default_field_specs);
+pub(crate) static DEFAULT_FIELD_SPECS: LazyLock<FieldSpecs> = LazyLock::new(|| {
+    let mut merged = FieldSpecs::default();
+    merged.add(&default_field_specs());
+    merged
+});
 
 /// Paths of pod and Job templates, as (group, kind, path).
 const TEMPLATES: [(&str, &str, &str); 8] = [
@@ -77,7 +81,7 @@ const POD_VAR_FIELDS: [&str; 9] = [
     "volumes/nfs/server",
 ];
 /// Other fields in which vars are expanded.
-const OTHER_VAR_FIELDS: [(&str, &str); 9] = [
+const OTHER_VAR_FIELDS: [(&str, &str); 11] = [
     ("", "metadata/labels"),
     ("", "metadata/annotations"),
     ("Deployment", "spec/template/metadata/annotations"),
@@ -87,12 +91,17 @@ const OTHER_VAR_FIELDS: [(&str, &str); 9] = [
     ("PersistentVolume", "spec/nfs/server"),
     ("Service", "spec/ports/port"),
     ("Service", "spec/ports/targetPort"),
+    ("CronJob", "spec/jobTemplate/spec/template/volumes/nfs/server"),
+    ("StatefulSet", "spec/volumeClaimTemplates/spec/nfs/server"),
 ];
 
 fn default_field_specs() -> FieldSpecs {
     let claims = FieldSpec::new("apps", "StatefulSet", "spec/volumeClaimTemplates[]/metadata/labels", true);
     let template_labels: Vec<FieldSpec> = metadata("labels").chain([claims]).collect();
-    let selectors = SELECTORS.map(|(group, kind, path)| FieldSpec::new(group, kind, path, true));
+    let selectors = SELECTORS.map(|(group, kind, path)| FieldSpec {
+        version: if path == "spec/selector" { "v1" } else { "" }.to_owned(),
+        ..FieldSpec::new(group, kind, path, true)
+    });
     let optional_selectors = OPTIONAL_SELECTORS.map(|(group, kind, path)| match_labels(group, kind, path));
     let scheduling_selectors = SCHEDULING_SELECTOR_KINDS.into_iter().flat_map(|kind| {
         SCHEDULING_SELECTORS
@@ -100,8 +109,10 @@ fn default_field_specs() -> FieldSpecs {
             .map(move |path| match_labels("apps", kind, &format!("spec/template/spec/{path}")))
     });
     let pods = TEMPLATES.into_iter().chain([("", "Pod", "")]);
-    let var_fields = pods.flat_map(|(group, kind, path)| {
-        POD_VAR_FIELDS.into_iter().map(move |text| FieldSpec::new(group, kind, &format!("{path}/spec/{text}"), false))
+    let var_fields = pods.flat_map(|(_, kind, path)| {
+        POD_VAR_FIELDS
+            .into_iter()
+            .map(move |text| FieldSpec::new("", kind, format!("{path}/spec/{text}").trim_start_matches('/'), false))
     });
     let images = ["spec", "spec/template/spec"].into_iter().flat_map(|spec| {
         ["containers[]/image", "initContainers[]/image", "volumes[]/image/reference"]

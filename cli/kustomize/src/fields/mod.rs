@@ -89,7 +89,15 @@ impl FieldSpecs {
         add(&mut self.images, &more.images);
         add(&mut self.replicas, &more.replicas);
         add(&mut self.var_reference, &more.var_reference);
-        add(&mut self.name_reference, &more.name_reference);
+        for reference in &more.name_reference {
+            let is_same = |known: &&mut NameReference| {
+                known.kind == reference.kind && known.group == reference.group && known.version == reference.version
+            };
+            match self.name_reference.iter_mut().find(is_same) {
+                Some(known) => extend(&mut known.fields, &reference.fields),
+                None => self.name_reference.push(reference.clone()),
+            }
+        }
     }
 
     /// Returns the transformer, if any, that would replace the whole `metadata` object with a scalar.
@@ -104,9 +112,27 @@ impl FieldSpecs {
     }
 }
 
-fn add<T: Clone + PartialEq>(known: &mut Vec<T>, more: &[T]) {
+/// Adds field specs and sorts specific ones before general ones, which decides what a later [`extend`] keeps.
+fn add(known: &mut Vec<FieldSpec>, more: &[FieldSpec]) {
+    if more.is_empty() {
+        return;
+    }
+    extend(known, more);
+    known.sort_by_key(|field| {
+        (
+            field.kind.ends_with("WebhookConfiguration"),
+            [&field.group, &field.version, &field.kind].map(String::is_empty),
+        )
+    });
+}
+
+/// As in kustomize, a field spec counts as a duplicate if a known one has its path, even for fewer kinds.
+pub(crate) fn extend(known: &mut Vec<FieldSpec>, more: &[FieldSpec]) {
     for item in more {
-        if !known.contains(item) {
+        let is_duplicate = |known: &FieldSpec| {
+            known.path == item.path && item.selects(&format!("{}/{}", known.group, known.version), &known.kind)
+        };
+        if !known.iter().any(is_duplicate) {
             known.push(item.clone());
         }
     }

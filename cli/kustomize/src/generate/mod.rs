@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 
 use crate::error::KustomizeError;
 use crate::model::{GeneratorArgs, GeneratorOptions, Kustomization};
+use crate::path;
 use crate::resource::Origin;
 use crate::resource::Resource;
 use crate::root::{KustomizationRoot, read};
@@ -122,6 +123,12 @@ fn overlay(existing: &mut Resource, generated: Resource, merges: bool) {
     for pointer in retained.iter().chain(&["/metadata/labels", "/metadata/annotations"]) {
         let Some(mut pairs) = existing.object.pointer(pointer).and_then(Value::as_object).cloned() else { continue };
         pairs.extend(object.pointer(pointer).and_then(Value::as_object).cloned().unwrap_or_default());
+        if pairs.is_empty() {
+            continue;
+        }
+        for value in pairs.values_mut() {
+            *value = json!(path::text(value).unwrap_or_default());
+        }
         match pointer.strip_prefix("/metadata/") {
             Some(field) => object["metadata"][field] = Value::Object(pairs),
             None => object[&pointer[1..]] = Value::Object(pairs),
@@ -133,6 +140,9 @@ fn overlay(existing: &mut Resource, generated: Resource, merges: bool) {
         }
     }
     existing.object = object;
+    if !merges {
+        existing.origin = generated.origin;
+    }
     existing.is_hashed &= generated.is_hashed;
 }
 

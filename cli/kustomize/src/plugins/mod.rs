@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::error::KustomizeError;
 use crate::manifest;
-use crate::model::{GeneratorArgs, Kustomization};
+use crate::model::GeneratorArgs;
 use crate::resource::Resource;
 use crate::root::KustomizationRoot;
 use crate::{builtin, generate};
@@ -51,11 +51,17 @@ const INTERNAL_ANNOTATIONS: [&str; 4] =
 /// Runs the `generators` and adds their output.
 pub(crate) fn run_generators(
     root: &KustomizationRoot<'_>,
-    kustomization: &Kustomization,
+    configs: Vec<Value>,
     plugins: Option<&PluginOptions>,
     resources: &mut Vec<Resource>,
 ) -> Result<(), KustomizeError> {
-    for config in load_configs(root, "generators", &kustomization.generators)? {
+    for config in configs {
+        if config["apiVersion"] == BUILTIN
+            && (config["kind"] == "ConfigMapGenerator" || config["kind"] == "SecretGenerator")
+        {
+            builtin::generate(root, &config, resources)?;
+            continue;
+        }
         for object in run(root, "generators", &config, plugins, None)? {
             put(root, object, resources)?;
         }
@@ -75,11 +81,11 @@ fn put(root: &KustomizationRoot<'_>, mut object: Value, resources: &mut Vec<Reso
 /// Runs the `transformers` on all objects.
 pub(crate) fn run_transformers(
     root: &KustomizationRoot<'_>,
-    kustomization: &Kustomization,
+    configs: Vec<Value>,
     plugins: Option<&PluginOptions>,
     resources: &mut Vec<Resource>,
 ) -> Result<(), KustomizeError> {
-    for config in load_configs(root, "transformers", &kustomization.transformers)? {
+    for config in configs {
         if config["apiVersion"] == BUILTIN {
             builtin::apply(root, &config, resources)?;
             continue;
@@ -95,11 +101,11 @@ pub(crate) fn run_transformers(
 /// Runs the `validators`, which may reject objects but must not modify them.
 pub(crate) fn run_validators(
     root: &KustomizationRoot<'_>,
-    kustomization: &Kustomization,
+    configs: Vec<Value>,
     plugins: Option<&PluginOptions>,
     resources: &[Resource],
 ) -> Result<(), KustomizeError> {
-    for config in load_configs(root, "validators", &kustomization.validators)? {
+    for config in configs {
         let objects: Vec<Value> = resources.iter().map(|resource| resource.object.clone()).collect();
         let seen = run(root, "validators", &config, plugins, Some(&objects))?;
         if !is_unchanged(objects, seen) {
@@ -124,17 +130,20 @@ fn is_unchanged(mut before: Vec<Value>, mut after: Vec<Value>) -> bool {
     before.len() == after.len() && after.iter().all(|object| before.contains(object))
 }
 
-/// Loads the plugin configurations of one list: inline entries first, then files.
-fn load_configs(root: &KustomizationRoot<'_>, field: &str, named: &[String]) -> Result<Vec<Value>, KustomizeError> {
+/// Loads the plugin configurations of one list: inline entries first, then the files and kustomizations, with `load`.
+pub(crate) fn load_configs(
+    field: &str,
+    named: &[String],
+    mut load: impl FnMut(&str) -> Result<Vec<Resource>, KustomizeError>,
+) -> Result<Vec<Value>, KustomizeError> {
     let is_inline = |text: &&String| text.contains('\n') || text.starts_with('{');
     let (inline, in_files): (Vec<&String>, Vec<&String>) = named.iter().partition(is_inline);
     let mut configs = Vec::new();
-    for text in inline.into_iter().chain(in_files) {
-        let found = match is_inline(&text) {
-            true => manifest::parse(text, field),
-            false => manifest::read_file(&root.file(text)?),
-        };
-        configs.extend(found?.into_iter().map(|manifest| manifest.object));
+    for text in inline {
+        configs.extend(manifest::parse(text, field)?.into_iter().map(|manifest| manifest.object));
+    }
+    for entry in in_files {
+        configs.extend(load(entry)?.into_iter().map(|resource| resource.object));
     }
     Ok(configs)
 }
