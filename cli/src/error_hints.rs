@@ -124,7 +124,8 @@ fn hint_for(error: &anyhow::Error) -> Option<String> {
         if status.code() == Code::Unknown && find::<std::io::Error>(error).is_some() {
             return Some(CONNECTION_LOST_HINT.to_owned());
         }
-        return status_hint(status.code()).map(str::to_owned);
+        let exists = kubernetes_status(status).is_some_and(|status| status["reason"] == "AlreadyExists");
+        return status_hint(if exists { Code::AlreadyExists } else { status.code() }).map(str::to_owned);
     }
     if let Some(dial) = find::<DialError>(error) {
         return Some(dial_hint(dial).to_owned());

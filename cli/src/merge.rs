@@ -12,7 +12,15 @@ pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-config
 
 /// Returns the patch that makes `current` match `wanted`, or `None` if it already does.
 pub(crate) fn three_way(last: &Value, wanted: &Value, current: &Value) -> Option<Value> {
-    let patch = object_patch(as_map(last), as_map(wanted), as_map(current));
+    let mut patch = object_patch(as_map(last), as_map(wanted), as_map(current));
+    // The defaults of a rolling update were never applied, but exclude the new strategy.
+    let strategy = patch
+        .get_mut("spec")
+        .and_then(|spec| spec.get_mut("strategy"))
+        .filter(|strategy| strategy["type"] == "Recreate");
+    if let Some(Value::Object(strategy)) = strategy.filter(|_| wanted["apiVersion"] == "apps/v1") {
+        strategy.entry("rollingUpdate").or_insert(Value::Null);
+    }
     (!patch.is_empty()).then_some(Value::Object(patch))
 }
 

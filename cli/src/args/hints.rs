@@ -5,13 +5,46 @@ use clap::{CommandFactory, Error};
 
 use super::Arguments;
 use super::kubectl;
+use crate::settings::K3S_NAMES;
 
 const PRUNE_HINT: &str =
     "this command does not delete objects that were removed from the files: use xebec apply --prune";
 
+/// The command, the word that a k3s user types after it, and the tip.
+const K3S_HABITS: [(&str, &str, &str); 12] = [
+    ("certificate", "rotate", "to renew certificates, as this does in k3s, run `xebec certificate renew --all`"),
+    ("certificate", "rotate-ca", "use `xebec certificate rotate-authority`"),
+    ("certificate", "check", "use `xebec certificate list`"),
+    ("xebec", "etcd-snapshot", "use `xebec snapshot`"),
+    ("xebec", "kubectl", "omit `kubectl`, as in `xebec get pods`"),
+    (
+        "server",
+        "--disable",
+        "omit it: Xebec installs no add-ons such as Traefik, and its ingress proxy runs only while an Ingress or Gateway uses it",
+    ),
+    ("server", "--disable-agent", "omit it: a server runs pods only if an agent is installed beside it"),
+    ("server", "--cluster-reset", "use `xebec cluster recover` or `xebec snapshot restore`"),
+    (
+        "server",
+        "--flannel-backend",
+        "use --network-encryption for WireGuard, or `xebec agent --network cni` for a CNI plugin",
+    ),
+    ("server", "--node-ip", "use --advertise-address, and --node-address on the agent"),
+    ("server", "--node-taint", "pass it to the agent of this machine"),
+    ("agent", "--kubelet-arg", "kubelet options such as --max-pods are flags of the agent"),
+];
+
 /// Adds hints to a parse error. Also removes clap's tip to pass an unknown flag as a value, because the flag would then
 /// be taken for an object name.
 pub(crate) fn explain(mut error: Error) -> Error {
+    if let Some(tip) = k3s_tip(&error) {
+        // clap's guess, which is also in its usage line, is a similar name with another meaning.
+        for guess in [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand, ContextKind::Usage] {
+            error.remove(guess);
+        }
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+        return error;
+    }
     if error.kind() == ErrorKind::InvalidSubcommand {
         return suggest_command(error);
     }
@@ -30,6 +63,20 @@ pub(crate) fn explain(mut error: Error) -> Error {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
     error
+}
+
+fn k3s_tip(error: &Error) -> Option<String> {
+    let typed = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg))?.to_string();
+    let typed = typed.split('=').next()?;
+    let usage = error.get(ContextKind::Usage)?.to_string();
+    let command = usage.split_whitespace().take_while(|word| !word.starts_with(['-', '[', '<'])).last()?;
+    if let Some((.., tip)) = K3S_HABITS.iter().find(|(parent, word, _)| *parent == command && *word == typed) {
+        return Some((*tip).to_owned());
+    }
+    let (_, flag) = K3S_NAMES.iter().find(|(name, _)| typed.strip_prefix("--") == Some(name))?;
+    let has_flag =
+        Arguments::command().find_subcommand(command)?.get_arguments().any(|known| known.get_long() == Some(flag));
+    (has_flag && ["server", "agent"].contains(&command)).then(|| format!("the k3s flag {typed} is --{flag} in Xebec"))
 }
 
 /// Suggests similar top-level commands. clap finds no match for two-letter words such as `gt`.
@@ -116,5 +163,18 @@ mod tests {
     fn misspelled_flag_gets_a_suggestion() {
         let text = error_text("xebec get pods --all-namespace");
         assert!(text.contains("--all-namespaces"), "{text}");
+    }
+
+    #[test]
+    fn k3s_habit_gets_its_equivalent_instead_of_a_similar_name() {
+        for (line, tip, misleading) in [
+            ("xebec certificate rotate", "renew --all", "rotate-authority"),
+            ("xebec server --node-name m1", "is --name", "--username"),
+            ("xebec install server --cluster-init --disable=traefik", "no add-ons", "--disable-compression"),
+            ("xebec agent --node-ip 10.0.0.1", "is --node-address", "--node-name"),
+        ] {
+            let text = error_text(line);
+            assert!(text.contains(tip) && !text.contains(misleading), "{text}");
+        }
     }
 }

@@ -151,6 +151,7 @@ pub(crate) enum Command {
     /// Display one or many resources: `get pods`, `get pod/web-1 svc/web`, `get nodes -o wide`
     Get(GetArguments),
     /// Show details of one or many resources, including their events
+    #[command(after_help = "The layout differs from that of kubectl.")]
     Describe(DescribeArguments),
     /// Apply manifests: create missing resources and update those that differ
     Apply(ApplyArguments),
@@ -162,6 +163,9 @@ pub(crate) enum Command {
     /// Create resources from files or flags; fails if they already exist
     Create(CreateArguments),
     /// Delete resources by name, label selector or file
+    #[command(
+        after_help = "Unlike kubectl, prints `pod/web deleted`, and deletes the objects of files in reverse order."
+    )]
     Delete(DeleteArguments),
     #[command(flatten)]
     Change(ChangeCommand),

@@ -129,6 +129,17 @@ impl Session {
         Ok(self.objects().watch(message).await?.into_inner())
     }
 
+    /// Watches one object, starting with its current state.
+    pub(crate) async fn watch_object(&self, target: &Target) -> Result<tonic::Streaming<WatchEvent>> {
+        let message = WatchRequest {
+            target: Some(Target { name: String::new(), ..target.clone() }),
+            field_selector: format!("metadata.name={}", target.name),
+            representation: Representation::Object.into(),
+            ..WatchRequest::default()
+        };
+        Ok(self.objects().watch(message).await?.into_inner())
+    }
+
     pub(crate) async fn create(&self, target: Target, object: &Value, dry_run: bool) -> Result<Value> {
         let message = CreateRequest {
             target: Some(target),

@@ -31,6 +31,8 @@ mod selection;
 pub(crate) mod settings;
 mod tally;
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::{Value, json};
 pub(crate) use tally::ReportedFailures;
 use tally::Tally;
@@ -63,7 +65,11 @@ fn show(printing: impl Into<PrintOptions>, done: &str, object: Value, dry_run: D
 fn show_as(name: &str, printing: &PrintOptions, done: &str, object: &Value, dry_run: DryRun) -> anyhow::Result<()> {
     match print::formatted(object, printing)? {
         // Separate several objects into YAML documents.
-        Some(text) if printing.format == Some(Format::Plain(Output::Yaml)) => print::out(&format!("---\n{text}")),
+        Some(text) if printing.format == Some(Format::Plain(Output::Yaml)) => {
+            static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
+            let separator = if HAS_PRINTED.swap(true, Ordering::Relaxed) { "---\n" } else { "" };
+            print::out(&format!("{separator}{text}"))
+        }
         Some(text) => print::out(&text),
         None => confirm(name, done, dry_run),
     }
@@ -71,7 +77,7 @@ fn show_as(name: &str, printing: &PrintOptions, done: &str, object: &Value, dry_
 
 /// Wraps objects in a `List`.
 fn list_of(items: Vec<Value>) -> Value {
-    let mut list = json!({ "apiVersion": "v1", "kind": "List", "metadata": {} });
+    let mut list = json!({ "apiVersion": "v1", "kind": "List", "metadata": { "resourceVersion": "" } });
     list["items"] = Value::Array(items); // `json!` would copy them.
     list
 }

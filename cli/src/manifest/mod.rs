@@ -104,6 +104,14 @@ pub(crate) fn parse_fragment(text: &str) -> Result<Value, YamlError> {
     Ok(values.documents.pop().unwrap_or_default())
 }
 
+/// Removes the identity of an exported object, so that it can be created under another name or in another cluster.
+pub(crate) fn without_identity(mut object: Value) -> Value {
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.retain(|field, _| !["uid", "resourceVersion", "managedFields"].contains(&field.as_str()));
+    }
+    object
+}
+
 fn warn(warning: String) {
     print::note(&print::escape(&format!("Warning: {warning}")));
 }

@@ -15,7 +15,7 @@ pub(crate) fn label(server_table: &mut Value, labels: &[String]) {
             definitions.push(json!({ "name": name, "priority": 0 }));
         }
         for row in server_table["rows"].as_array_mut().into_iter().flatten() {
-            let value = row["object"]["metadata"]["labels"][label].as_str().unwrap_or(NONE).to_owned();
+            let value = row["object"]["metadata"]["labels"][label].as_str().unwrap_or_default().to_owned();
             if let Some(cells) = row["cells"].as_array_mut() {
                 cells.push(Value::String(value));
             }
@@ -34,9 +34,22 @@ pub(crate) fn columns(columns: &[Column], items: &[Value]) -> Table {
 }
 
 fn cell(path: &xebec_jsonpath::Path, item: &Value) -> String {
-    let found =
-        path.find(item).into_iter().filter(|value| !value.is_null()).map(xebec_jsonpath::print).collect::<Vec<_>>();
+    let found = path.find(item).into_iter().filter(|value| !value.is_null()).map(go_notation).collect::<Vec<_>>();
     if found.is_empty() { NONE.to_owned() } else { found.join(",") }
+}
+
+/// Formats a value as kubectl does in a column: `map[a:b]` and `[a b]`.
+fn go_notation(value: &Value) -> String {
+    match value {
+        Value::Null => "<nil>".to_owned(),
+        Value::Array(items) => format!("[{}]", items.iter().map(go_notation).collect::<Vec<_>>().join(" ")),
+        Value::Object(fields) => {
+            let pairs: Vec<String> =
+                fields.iter().map(|(key, field)| format!("{key}:{}", go_notation(field))).collect();
+            format!("map[{}]", pairs.join(" "))
+        }
+        scalar => xebec_jsonpath::print(scalar),
+    }
 }
 
 #[cfg(test)]
@@ -68,7 +81,7 @@ mod tests {
         assert_eq!(server_table["columnDefinitions"][1]["name"], "tier");
         assert_eq!(
             (&server_table["rows"][0]["cells"][1], &server_table["rows"][1]["cells"][1]),
-            (&json!("front"), &json!(NONE))
+            (&json!("front"), &json!(""))
         );
     }
 }

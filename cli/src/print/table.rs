@@ -7,6 +7,8 @@ use super::escape::escape_cell;
 
 /// Spaces between columns.
 const GAP: usize = 3;
+/// The narrowest column, as in kubectl.
+const MIN_WIDTH: usize = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct Table {
@@ -87,7 +89,7 @@ impl Table {
     fn render(&self, line: &[String]) -> String {
         let last = line.len().saturating_sub(1);
         let cells = line.iter().enumerate().map(|(index, cell)| {
-            let width = if index == last { 0 } else { self.widths[index] + GAP };
+            let width = if index == last { 0 } else { self.widths[index].max(MIN_WIDTH) + GAP };
             format!("{cell:width$}")
         });
         format!("{}\n", cells.collect::<String>().trim_end())

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+pub(crate) use unknown_keys::K3S_NAMES;
 use xebec_cli_input::text;
 use xebec_cli_input::yaml;
 use xebec_cli_input::yaml::YamlError;

@@ -6,7 +6,7 @@ use serde::de::{DeserializeOwned, Deserializer, Error, IgnoredAny, Visitor, valu
 use xebec_cli_input::yaml;
 
 /// k3s settings and their Xebec names.
-const K3S_NAMES: [(&str, &str); 6] = [
+pub(crate) const K3S_NAMES: [(&str, &str); 6] = [
     ("node-name", "name"),
     ("node-ip", "node-address"),
     ("bind-address", "listen"),

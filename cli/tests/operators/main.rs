@@ -9,4 +9,5 @@ mod disaster_recovery;
 mod first_start;
 mod harness;
 mod installed;
+mod kubectl_parity;
 mod plan_and_up;

@@ -69,6 +69,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "storage::csi_driver", run: storage::csi_driver::run },
     Scenario { name: "node::dynamic_resource_allocation", run: node::dynamic_resource_allocation::run },
     Scenario { name: "cli::plan", run: cli::plan::run },
+    Scenario { name: "cli::mistakes", run: cli::mistakes::run },
     Scenario { name: "workloads::stateful_set", run: workloads::stateful_and_daemon_sets::stateful_set },
     Scenario { name: "workloads::daemon_set", run: workloads::stateful_and_daemon_sets::daemon_set },
     Scenario { name: "workloads::preemption", run: workloads::preemption::run },

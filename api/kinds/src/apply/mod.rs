@@ -19,6 +19,7 @@
 mod compare;
 mod conflict;
 mod element;
+mod exclusive;
 mod last_applied;
 mod list;
 mod managers;
@@ -155,6 +156,7 @@ pub fn apply(kind: &Kind, live: &Value, config: &Value, writer: &Writer<'_>, for
     let mut still_owned = managed.all();
     still_owned.union(set);
     let mut object = prune(type_ref, merge(type_ref, &live, &config), &last, &still_owned);
+    exclusive::drop_excluded_defaults(kind, &config, &mut object);
     kind.canonicalize_values(&mut object);
     let change = compare(type_ref, &live, &object);
     if !force {

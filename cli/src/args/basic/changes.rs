@@ -12,6 +12,7 @@ pub(crate) enum ChangeCommand {
     /// Edit resources in an editor
     Edit(EditArguments),
     /// Add, update or remove labels
+    #[command(after_help = "Unlike in kubectl, --list starts with the name of the object.")]
     Label(LabelArguments),
     /// Add, update or remove annotations
     Annotate(LabelArguments),

@@ -108,7 +108,7 @@ async fn change(
     }
     let dry_run = arguments.outcome.dry_run;
     let (mut after, done) = apply_changes(&object, changes, arguments, map).with_context(|| selected.name.clone())?;
-    if done != map.neither && dry_run != DryRun::Client {
+    if after["metadata"][map.field] != object["metadata"][map.field] && dry_run != DryRun::Client {
         let mut patch = json!({ "metadata": { map.field: changes } });
         if let Some(revision) = &arguments.resource_version {
             patch["metadata"]["resourceVersion"] = json!(revision);

@@ -36,6 +36,9 @@ pub(crate) async fn run(connection: &Connection, arguments: RunArguments) -> Res
     let pod = overridden(pod(&arguments)?, &arguments.overrides)?;
     let service = arguments.port.filter(|_| arguments.expose).map(|port| service(&pod, port));
     let mut objects: Vec<Value> = std::iter::once(pod).chain(service).collect();
+    for object in &mut objects {
+        super::create::set_explicit_namespace(connection, object);
+    }
     if arguments.save_config {
         objects = objects.iter().map(merge::with_last_applied).collect();
     }

@@ -81,9 +81,10 @@ async fn main() -> Result<()> {
     for dir in dirs {
         let mut manifests = Vec::new();
         read_tree(&dir, &mut manifests)?;
+        let manifests = distinct(manifests);
         let (xebec, peer) = tokio::try_join!(Cluster::start(&xebec, &data), Cluster::start(&peer, &data))?;
         let servers = Servers { xebec: xebec.connect(0).await?, peer: peer.connect(0).await? };
-        servers.compare_all(distinct(manifests), &mut counts).await.with_context(|| dir.display().to_string())?;
+        servers.compare_all(manifests, &mut counts).await.with_context(|| dir.display().to_string())?;
     }
     for ((category, verdict), count) in &counts {
         println!("{count:7} {category:?} {verdict:?}");
@@ -104,7 +105,9 @@ fn read_tree(dir: &Path, manifests: &mut Vec<Manifest>) -> Result<()> {
             let options = serde_saphyr::options! { emit_comments: false, legacy_octal_numbers: true };
             for part in text.split("\n---") {
                 let object: Value = serde_saphyr::from_str_with_options(part, options.clone()).unwrap_or_default();
-                manifests.extend(object["metadata"].is_object().then(|| Manifest { object, origin: path.display().to_string() }));
+                manifests.extend(
+                    object["metadata"].is_object().then(|| Manifest { object, origin: path.display().to_string() }),
+                );
             }
         }
     }
@@ -116,6 +119,8 @@ fn distinct(mut manifests: Vec<Manifest>) -> Vec<Manifest> {
     let mut seen = BTreeSet::new();
     manifests.retain_mut(|manifest| {
         manifest.object["metadata"]["namespace"] = Value::Null;
+        // kube-apiserver rejects it too, except in a dry run.
+        manifest.object["metadata"]["resourceVersion"] = Value::Null;
         seen.insert(manifest.object.to_string())
     });
     manifests.sort_by_cached_key(|manifest| std::cmp::Reverse(manifest.object.to_string().len()));
@@ -129,7 +134,8 @@ struct Servers {
 
 impl Servers {
     async fn compare_all(&self, manifests: Vec<Manifest>, counts: &mut Counts) -> Result<()> {
-        let (definitions, objects): (Vec<_>, Vec<_>) = manifests.iter().partition(|manifest| manifest.text("/kind") == CRD);
+        let (definitions, objects): (Vec<_>, Vec<_>) =
+            manifests.iter().partition(|manifest| manifest.text("/kind") == CRD);
         let mut accepted = BTreeMap::new();
         for definition in definitions {
             if self.compare(Category::Crd, CRD_PATH, definition, counts).await? == Verdict::BothAccept {
@@ -170,7 +176,8 @@ impl Servers {
         let root = if object.text("/apiVersion") == "v1" { "api" } else { "apis" };
         let base = format!("/{root}/{}", object.text("/apiVersion"));
         let discovery: Value = self.peer.get(&base).await.ok()?;
-        let resource = list(&discovery, "/resources").iter().find(|resource| resource["kind"] == object.text("/kind"))?;
+        let resource =
+            list(&discovery, "/resources").iter().find(|resource| resource["kind"] == object.text("/kind"))?;
         let scope = if resource["namespaced"] == true { "/namespaces/default" } else { "" };
         Some(format!("{base}{scope}/{}", resource["name"].as_str()?))
     }

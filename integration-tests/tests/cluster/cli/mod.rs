@@ -3,5 +3,6 @@
 pub(crate) mod dev_cluster;
 pub(crate) mod follow_logs;
 pub(crate) mod getting_started;
+pub(crate) mod mistakes;
 pub(crate) mod plan;
 pub(crate) mod transcripts;

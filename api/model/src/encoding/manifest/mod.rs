@@ -112,7 +112,15 @@ pub(crate) fn unpack(document: Value) -> Vec<Value> {
     let is_list = document["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
     match document {
         Value::Object(mut list) if is_list && list.get("items").is_some_and(Value::is_array) => {
-            let Some(Value::Array(items)) = list.remove("items") else { return Vec::new() };
+            let Some(Value::Array(mut items)) = list.remove("items") else { return Vec::new() };
+            // The items of a typed list, as the API returns it, have no type of their own.
+            let kind = list.get("kind").and_then(Value::as_str).and_then(|kind| kind.strip_suffix("List"));
+            if let Some((kind, version)) = kind.filter(|kind| !kind.is_empty()).zip(list.get("apiVersion")) {
+                for item in items.iter_mut().filter_map(Value::as_object_mut) {
+                    item.entry("kind").or_insert_with(|| kind.into());
+                    item.entry("apiVersion").or_insert_with(|| version.clone());
+                }
+            }
             items
         }
         document => vec![document],

@@ -10,7 +10,7 @@ use xebec_proto::v1::Target;
 
 use super::{api_status, takeover};
 use crate::client::{Applier, Session};
-use crate::merge;
+use crate::{manifest, merge};
 
 /// Returns the object as an apply would leave it. `before` is the live object, if any; `applier` must be a dry run.
 pub(in crate::commands) async fn dry_run_apply(
@@ -20,6 +20,9 @@ pub(in crate::commands) async fn dry_run_apply(
     before: Option<&Value>,
     applier: &Applier<'_>,
 ) -> Result<Value> {
+    if before.is_none() {
+        return session.apply(target, &manifest::without_identity(wanted.clone()), applier).await;
+    }
     let last = before.map(|before| takeover::previous_manifest(before, applier.manager)).filter(|last| !last.is_null());
     if let Some((before, last)) = before.zip(last) {
         return match merge::three_way(&last, wanted, before) {

@@ -2,6 +2,8 @@
 
 mod condition;
 
+use std::time::Duration;
+
 use anyhow::{Result, bail, ensure};
 use condition::Condition;
 use serde_json::Value;
@@ -16,6 +18,9 @@ use crate::commands::show_as;
 use crate::commands::tally::Tally;
 use crate::{manifest, print};
 
+/// Time between lists while `--for=create` waits for a selector to match.
+const SELECTOR_INTERVAL: Duration = Duration::from_millis(500);
+
 /// Runs `xebec wait`. The timeout applies to all objects together.
 pub(crate) async fn run(connection: &Connection, arguments: WaitArguments) -> Result<()> {
     let mut conditions = arguments.conditions.iter().map(|text| text.parse()).collect::<Result<Vec<Condition>, _>>()?;
@@ -23,9 +28,16 @@ pub(crate) async fn run(connection: &Connection, arguments: WaitArguments) -> Re
     if arguments.local {
         return check_local_files(&arguments, &conditions);
     }
-    let (session, chosen, mut tally) = choose(connection, &arguments.choice).await?;
-    ensure!(!chosen.is_empty() || conditions.contains(&Condition::Deleted), "no matching resources found");
     let deadline = Instant::now() + arguments.timeout.0;
+    let (session, chosen, mut tally) = loop {
+        let (session, chosen, tally) = choose(connection, &arguments.choice).await?;
+        let awaits_match = chosen.is_empty() && !tally.has_failed() && conditions.contains(&Condition::Created);
+        if !awaits_match || Instant::now() >= deadline {
+            break (session, chosen, tally);
+        }
+        tokio::time::sleep(SELECTOR_INTERVAL).await;
+    };
+    ensure!(!chosen.is_empty() || conditions.contains(&Condition::Deleted), "no matching resources found");
     for selected in &chosen {
         tally.count(wait(&session, selected, &conditions, (deadline, &arguments.printing)).await)?;
     }
@@ -58,11 +70,9 @@ async fn wait(
     Ok("met")
 }
 
-/// Prints an object that met the condition. Only the name is known of an object that was deleted before the wait
-/// started.
+/// Prints an object that met the condition. As in kubectl, one that was deleted before the wait is not printed.
 fn show(name: &str, printing: &PrintOptions, object: &Value) -> Result<()> {
-    let printing = if object.is_null() { PrintOptions::default() } else { printing.clone() };
-    show_as(name, &printing, "condition met", object, DryRun::None)
+    if object.is_null() { Ok(()) } else { show_as(name, printing, "condition met", object, DryRun::None) }
 }
 
 fn check_local_files(arguments: &WaitArguments, conditions: &[Condition]) -> Result<()> {

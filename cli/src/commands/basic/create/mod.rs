@@ -5,6 +5,8 @@ mod network;
 mod objects;
 mod rbac;
 
+use std::io::IsTerminal;
+
 use anyhow::{Context, Result, ensure};
 use http::Method;
 pub(in crate::commands) use rbac::{merge_subjects, subjects};
@@ -31,6 +33,11 @@ pub(crate) async fn run(connection: &Connection, arguments: CreateArguments) -> 
     }
     let (session, kinds, mut manifests) = files::open(connection, files).await?;
     manifests.retain(selection::labelled(arguments.selector.as_deref())?);
+    for manifest in &mut manifests {
+        if manifest.namespace().is_none() && files::kind(&kinds, manifest).is_ok_and(|kind| kind.namespaced) {
+            manifest.object["metadata"]["namespace"] = session.namespace().into();
+        }
+    }
     let session = session.writing(&arguments.outcome.writing);
     if arguments.edit {
         return create_edited(&session, &kinds, &manifests, &arguments).await;
@@ -86,6 +93,7 @@ async fn create_from_flags(
     };
     let outcome = &arguments.outcome;
     if outcome.dry_run == DryRun::Client && !needs_cluster {
+        set_explicit_namespace(connection, &mut object);
         return show(&outcome.printing, "created", object, DryRun::Client);
     }
     let (session, kinds, _) = files::open(connection, &Files::default()).await?;
@@ -101,7 +109,18 @@ async fn create_from_flags(
         CreateCommand::Token(account) => return token(&session, &kinds, &account.name, &object, arguments).await,
         _ => {}
     }
+    set_explicit_namespace(connection, &mut object);
     create_one(&session, &kinds, &Manifest { object, origin: "flags".to_owned() }, arguments).await.map(drop)
+}
+
+/// Writes `-n` into a generated object, so that `--dry-run=client -o yaml | xebec apply -f -` keeps the namespace.
+pub(super) fn set_explicit_namespace(connection: &Connection, object: &mut Value) {
+    let text = |field: &str| object[field].as_str().unwrap_or_default();
+    let is_namespaced =
+        xebec_kinds::kinds::find_api_version(text("apiVersion"), text("kind")).is_some_and(|kind| kind.is_namespaced());
+    if let Some(namespace) = connection.namespace.as_deref().filter(|name| is_namespaced && !name.is_empty()) {
+        object["metadata"]["namespace"] = namespace.into();
+    }
 }
 
 async fn cron_job(session: &Session, kinds: &Kinds, from: &str) -> Result<Value> {
@@ -123,6 +142,9 @@ async fn token(
     let response = session.create(target, request, arguments.outcome.dry_run == DryRun::Server).await?;
     match print::formatted(&response, &arguments.outcome.printing)? {
         Some(text) => print::out(&text),
+        None if !std::io::stdout().is_terminal() => {
+            print::out(response["status"]["token"].as_str().unwrap_or_default())
+        }
         None => print::line(response["status"]["token"].as_str().unwrap_or_default()),
     }
 }
@@ -159,7 +181,7 @@ async fn create_one(
     let created = match dry_run {
         DryRun::Client => object,
         _ => {
-            let created = session.create(target, &object, dry_run == DryRun::Server).await;
+            let created = session.create(target, &manifest::without_identity(object), dry_run == DryRun::Server).await;
             created.with_context(|| format!("create {name}"))?
         }
     };

@@ -68,9 +68,10 @@ pub(crate) async fn run(connection: &Connection, arguments: DeleteArguments) -> 
             || arguments.choice.filter.selector.is_some(),
         output: if arguments.output.is_some() { DeleteOutput::Name } else { DeleteOutput::Done("deleted") },
     };
+    let is_nothing_selected = chosen.is_empty();
     remove(&session, chosen, &policy, &mut tally).await?;
     // With `-o name`, print nothing but names.
-    if tally.is_empty() && arguments.output.is_none() {
+    if is_nothing_selected && tally.is_empty() && arguments.output.is_none() {
         print::line(NO_RESOURCES)?;
     }
     tally.finish_as(arguments.dry_run)

@@ -44,7 +44,8 @@ fn is_wide(arguments: &GetArguments) -> bool {
 async fn tables(session: &Session, selected: &[Selected], arguments: &GetArguments, tally: &mut Tally) -> Result<()> {
     let mut printed = 0;
     let several = selected.iter().any(|selection| selection.kind != selected[0].kind);
-    for selection in selected {
+    let mut table = Table::default();
+    for (index, selection) in selected.iter().enumerate() {
         let mut server_tables = server_tables(session, selection, arguments, tally).await?;
         if let Some(path) = &arguments.sort_by {
             // A table has only the objects' metadata, so fetch the objects to sort by other fields.
@@ -52,15 +53,18 @@ async fn tables(session: &Session, selected: &[Selected], arguments: &GetArgumen
             order::sort(&mut objects, path);
             order::arrange(&mut server_tables, &objects);
         }
-        let mut table = Table::default();
         for server_table in &mut server_tables {
             print::label(server_table, &arguments.label_columns);
             table.append(server_table, column_options(arguments, &selection.kind, several), &prefix(&selection.kind));
         }
+        if selected.get(index + 1).is_some_and(|next| next.kind == selection.kind) {
+            continue;
+        }
+        let mut table = std::mem::take(&mut table);
         if table.is_empty() {
             continue;
         }
-        let gap = if printed > 0 { "\n" } else { "" };
+        let gap = if printed > 0 && !arguments.no_headers { "\n" } else { "" };
         print::out(&format!("{gap}{}", table.render_pending(!arguments.no_headers)))?;
         printed += 1;
     }

@@ -1,9 +1,10 @@
 //! Implements `xebec describe`: shows an object of any kind, and its events, in readable form.
 //!
-//! There is no per-kind layout: fields are shown as a tree with readable labels, and conditions and events as tables.
+//! Except for Ingresses, fields are shown as a tree with readable labels, and conditions and events as tables.
 //! So new kinds are described as well as pods.
 
 mod allocated;
+mod ingress;
 mod related;
 mod secret;
 mod summary;

@@ -5,7 +5,7 @@ use serde_json::Value;
 use xebec_proto::endpoint::bracket_ipv6;
 use xebec_proto::v1::{Kind, Representation};
 
-use super::allocated;
+use super::{allocated, ingress};
 use crate::args::Filter;
 use crate::client::{Kinds, ListQuery, Session};
 use crate::commands::debugging::why::ignore_forbidden;
@@ -20,11 +20,8 @@ const MAX_ENDPOINTS: usize = 10;
 pub(super) async fn render_sections(session: &Session, kinds: &Kinds, kind: &Kind, object: &Value) -> Result<String> {
     let name = print::name(object);
     let related = match (kind.group.as_str(), kind.plural.as_str()) {
-        ("", "services") => {
-            let filter = Filter { selector: Some(format!("{SERVICE_NAME_LABEL}={name}")), ..Filter::default() };
-            let slices = kinds.find("endpointslices")?;
-            list(session, slices, &filter, Representation::Object).await?.map(|slices| endpoints(&slices))
-        }
+        ("", "services") => endpoints_of(session, kinds, name).await?,
+        ("networking.k8s.io", "ingresses") => Some(ingress::render(session, kinds, object).await?),
         ("", "nodes") => {
             let field_selector = Some(format!("spec.nodeName={name}"));
             let filter = Filter { field_selector, all_namespaces: true, ..Filter::default() };
@@ -36,6 +33,12 @@ pub(super) async fn render_sections(session: &Session, kinds: &Kinds, kind: &Kin
         _ => None,
     };
     Ok(related.unwrap_or_default())
+}
+
+pub(super) async fn endpoints_of(session: &Session, kinds: &Kinds, service: &str) -> Result<Option<String>> {
+    let filter = Filter { selector: Some(format!("{SERVICE_NAME_LABEL}={service}")), ..Filter::default() };
+    let slices = kinds.find("endpointslices")?;
+    Ok(list(session, slices, &filter, Representation::Object).await?.map(|slices| endpoints(&slices)))
 }
 
 async fn list(

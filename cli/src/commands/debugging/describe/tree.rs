@@ -18,6 +18,9 @@ const HIDDEN_ANNOTATION: &str = crate::merge::LAST_APPLIED;
 pub(super) fn render(object: &Value) -> String {
     let mut text = String::new();
     head(&mut text, object);
+    if object["apiVersion"] == "networking.k8s.io/v1" && object["kind"] == "Ingress" {
+        return text;
+    }
     let empty = Map::new();
     for (key, value) in object.as_object().unwrap_or(&empty) {
         match key.as_str() {

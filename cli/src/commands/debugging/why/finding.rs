@@ -34,6 +34,29 @@ impl Finding {
         Finding { state: Health::Unhealthy, explanation: explanation.into(), advice: advice.into() }
     }
 
+    /// Adds `-n` to each suggested command for namespaced objects, so that it can be pasted.
+    pub(super) fn in_namespace(self, namespace: &str) -> Finding {
+        const CLUSTER_WIDE: [&str; 10] = [
+            "agent",
+            "cluster",
+            "token",
+            "uncordon",
+            "label node",
+            "get nodes",
+            "get resourceslices",
+            "get storageclasses",
+            "get deviceclasses",
+            "get ingressclasses",
+        ];
+        let complete = |part: &str| {
+            let command = part.strip_prefix("xebec ").filter(|command| !command.contains(" -n "));
+            let is_namespaced =
+                command.is_some_and(|command| !CLUSTER_WIDE.iter().any(|start| command.starts_with(start)));
+            if is_namespaced { format!("{part} -n {namespace}") } else { part.to_owned() }
+        };
+        Finding { advice: self.advice.split('`').map(complete).collect::<Vec<_>>().join("`"), ..self }
+    }
+
     /// Returns the first finding with the worst state.
     pub(crate) fn worst(findings: impl IntoIterator<Item = Finding>) -> Option<Finding> {
         findings.into_iter().reduce(|worst, next| if next.state > worst.state { next } else { worst })

@@ -6,7 +6,12 @@ use super::finding::Finding;
 use super::pod_context::{PodContext, text};
 
 /// Substrings of registry and network errors, each with the cause and advice. The first match wins.
-const CAUSES: [(&[&str], &str, &str); 5] = [
+const CAUSES: [(&[&str], &str, &str); 6] = [
+    (
+        &["invalid peer certificate", "unknown authority"],
+        "its node does not trust the registry's certificate",
+        "Set the registry's ca_file in /etc/xebec/registries.yaml on each node",
+    ),
     (
         &["toomanyrequests", "Too Many Requests", "rate limit"],
         "the registry's rate limit was exceeded",

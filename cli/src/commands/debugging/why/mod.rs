@@ -1,18 +1,22 @@
 //! Implements `xebec why`: prints one sentence on why an object is not running and one on how to fix it.
 //!
-//! This module fetches all the data. The submodules only interpret it, except `crash_logs`, which reads container logs.
+//! This module fetches the data of pods and workloads. `crash_logs`, `service` and `ingress` fetch their own; the other
+//! submodules only interpret.
 
 mod claim;
+mod conditions;
 mod container;
 mod crash_logs;
 mod finding;
 mod image;
+mod ingress;
 mod pod;
 mod pod_context;
 mod probe;
 mod reference;
 mod rollout;
 mod scheduling;
+mod service;
 mod termination;
 #[cfg(test)]
 mod tests;
@@ -48,6 +52,13 @@ pub(crate) async fn run(connection: &Connection, arguments: WhyArguments) -> Res
         let scoped = object["metadata"]["namespace"].as_str().map(|namespace| session.in_namespace(namespace));
         let result = explain(scoped.as_ref().unwrap_or(&session), &kinds, kind, object, &mut logs).await;
         if let Some(result) = explained.count_value("explained", result)? {
+            // The context may name another namespace than `default`.
+            let is_explicit = connection.namespace.is_some() || arguments.filter.all_namespaces;
+            let result = if is_explicit && kind.namespaced {
+                result.in_namespace(text(object, "/metadata/namespace"))
+            } else {
+                result
+            };
             print_finding(&print::qualified_name(kind, print::name(object)), &result)?;
         }
     }
@@ -103,22 +114,52 @@ pub(in crate::commands) async fn explain(
     object: &Value,
     logs: &mut CrashLogs,
 ) -> Result<Finding> {
-    if pods::is_pod(kind) {
-        return explain_pod(session, kinds, object, logs).await;
-    }
-    let own_events = events_of(session, kinds, kind, object).await?;
-    if kind.plural == "persistentvolumeclaims" && kind.group.is_empty() {
-        return Ok(claim::explain(object, &own_events));
+    let events = if pods::is_pod(kind) { Vec::new() } else { events_of(session, kinds, kind, object).await? };
+    let found = match (kind.group.as_str(), kind.plural.as_str()) {
+        ("", "pods") => explain_pod(session, kinds, object, logs).await?,
+        ("", "persistentvolumeclaims") => claim::explain(object, &events),
+        ("", "nodes") => conditions::node(object),
+        ("networking.k8s.io", "ingresses") => ingress::explain(session, kinds, object, &events, logs).await?,
+        _ => explain_by_pods(session, kinds, kind, object, &events, logs).await?,
+    };
+    Ok(match text(object, "/metadata/namespace") {
+        "" | "default" => found,
+        namespace => found.in_namespace(namespace),
+    })
+}
+
+async fn explain_by_pods(
+    session: &Session,
+    kinds: &Kinds,
+    kind: &Kind,
+    object: &Value,
+    own_events: &[Value],
+    logs: &mut CrashLogs,
+) -> Result<Finding> {
+    let is_service = kind.plural == "services" && kind.group.is_empty();
+    let without_pods = if is_service {
+        service::without_selector(object)
+    } else {
+        conditions::explain(object).filter(|_| object["spec"]["selector"].is_null())
+    };
+    if let Some(found) = without_pods {
+        return Ok(found);
     }
     let pods = pods::labelled(session, kinds, pods::selector_of(kind, object)?).await?;
     // Use the pod status alone to pick the worst pod, then examine only that one in detail.
     let present = pods.iter().filter(|pod| workload::is_relevant(object, pod) || workload::waits_for(object, pod));
     let states = present.map(|pod| (pod::explain(&PodContext::from_pod(pod)).state, pod));
     let worst = states.reduce(|worst, next| if next.0 > worst.0 { next } else { worst });
-    let Some((_, pod)) = worst else { return Ok(workload::explain(object, &own_events, None)) };
+    let Some((_, pod)) = worst else { return Ok(workload::explain(object, own_events, None)) };
     let found = explain_pod(session, kinds, pod, logs).await?;
+    if is_service
+        && found.state == Health::Healthy
+        && let Some(wrong) = service::wrong_target_port(session, object, pod).await
+    {
+        return Ok(wrong);
+    }
     let of_rollout = rollout::explain(object, pod, &found);
-    Ok(of_rollout.unwrap_or_else(|| workload::explain(object, &own_events, Some((print::name(pod), found)))))
+    Ok(of_rollout.unwrap_or_else(|| workload::explain(object, own_events, Some((print::name(pod), found)))))
 }
 
 async fn explain_pod(session: &Session, kinds: &Kinds, pod: &Value, logs: &mut CrashLogs) -> Result<Finding> {
@@ -137,7 +178,8 @@ async fn explain_pod(session: &Session, kinds: &Kinds, pod: &Value, logs: &mut C
     let context = PodContext { events: &events, node: node.as_ref(), claims: &claims, ..PodContext::from_pod(pod) };
     let found = pod::explain(&context);
     if !found.advice.starts_with(termination::CHECK_LOGS) {
-        return Ok(found);
+        let advice = found.advice.replace("`xebec describe`", &format!("`xebec describe pod {}`", context.name()));
+        return Ok(Finding { advice, ..found });
     }
     let log_lines = logs.for_pod(session, pod).await;
     Ok(pod::explain(&PodContext { log_lines: &log_lines, ..context }))

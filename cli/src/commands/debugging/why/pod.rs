@@ -7,8 +7,9 @@ use super::pod_context::{PodContext, condition, first_line, list, text};
 use super::{claim, container, reference, scheduling, termination};
 
 /// The order matters: a problem found by an earlier check can cause the ones found by later checks.
-const CHECKS: [fn(&PodContext<'_>) -> Option<Finding>; 8] = [
+const CHECKS: [fn(&PodContext<'_>) -> Option<Finding>; 9] = [
     terminating,
+    memory_without_unit,
     finished,
     on_unavailable_node,
     unscheduled,
@@ -59,6 +60,22 @@ fn terminating(context: &PodContext<'_>) -> Option<Finding> {
         format!("is being deleted; its containers have until {deadline} to terminate"),
         "Wait for it to terminate",
     ))
+}
+
+/// Finds a limit such as `128m` (thousandths of a byte) or `128`, with which no container starts.
+fn memory_without_unit(context: &PodContext<'_>) -> Option<Finding> {
+    crate::commands::pods::every_container(context.pod).find_map(|container| {
+        let limit = text(container, "/resources/limits/memory");
+        let amount = limit.trim_end_matches('m').parse::<u32>().ok().filter(|amount| (1..1 << 20).contains(amount))?;
+        let name = text(container, "/name");
+        let unit = if limit.ends_with('m') { "thousandths of a byte" } else { "bytes" };
+        let change =
+            context.how_to_change(|owner| format!("set resources {owner} -c {name} --limits=memory={amount}Mi"));
+        Some(Finding::unhealthy(
+            format!("cannot run: the memory limit of container {name} is {limit}, which means {amount} {unit}"),
+            format!("Write {amount}Mi: {change}"),
+        ))
+    })
 }
 
 fn finished(context: &PodContext<'_>) -> Option<Finding> {

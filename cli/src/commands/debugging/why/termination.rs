@@ -88,8 +88,9 @@ fn logs_advice(context: &PodContext<'_>, container: &str, log_line: &str) -> Str
 }
 
 fn out_of_memory(context: &PodContext<'_>, container: &str) -> (String, String) {
-    let set =
-        |flag: &str| context.how_to_change(|owner| format!("set resources {owner} -c {container} --{flag}=memory=…"));
+    let set = |flag: &str| {
+        context.how_to_change(|owner| format!("set resources {owner} -c {container} --{flag}=memory=SIZE"))
+    };
     match text(context.container(container), "/resources/limits/memory") {
         "" => (
             format!("container {container} was killed because its node ran out of memory"),

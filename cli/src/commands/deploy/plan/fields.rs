@@ -29,6 +29,11 @@ pub(super) fn changed(before: &Value, after: &Value) -> Vec<FieldChange> {
     found
 }
 
+/// Whether two states differ only in what the server and controllers write.
+pub(in crate::commands) fn is_unchanged(before: &Value, after: &Value) -> bool {
+    user_fields(before) == user_fields(after)
+}
+
 /// Returns the object without its status and server-set metadata.
 fn user_fields(object: &Value) -> Value {
     let mut object = object.clone();

@@ -14,6 +14,7 @@ mod quotas;
 mod report;
 mod scheduling;
 
+pub(in crate::commands) use fields::is_unchanged;
 use std::process::ExitCode;
 
 use anyhow::Result;
