@@ -439,3 +439,14 @@ fn invalid_status_matches_the_kubernetes_format() {
     assert_eq!(Status::from_json(&expect), Some(status));
     assert_eq!(Status::not_found(kind("deploy"), "web").message, "deployments.apps \"web\" not found");
 }
+
+#[test]
+fn template_may_have_a_blank_image_and_sys_admin_without_escalation() {
+    let errors = |capability: &str| {
+        let context = format!("{{allowPrivilegeEscalation: false, capabilities: {{add: [{capability}]}}}}");
+        let spec = format!("{{containers: [{{name: a, image: ' ', securityContext: {context}}}]}}");
+        super::errors("podtemplate", &format!("{{metadata: {{name: a}}, template: {{spec: {spec}}}}}"))
+    };
+    assert_eq!(errors("SYS_ADMIN"), "");
+    assert!(errors("CAP_SYS_ADMIN").contains("cannot be false"));
+}

@@ -7,7 +7,7 @@ k apply -f app.yaml --dry-run=client
 k apply -f app.yaml --dry-run=server
 k apply -f app.yaml
 k apply -f app.yaml
-k apply -f app.yaml -o name
+k apply -f app.yaml -o name && k rollout status deployment/web >/dev/null
 k apply -f app.yaml -l app=web
 k diff -f app.yaml
 sed s/web:1/web:2/ app.yaml | k diff -f - | grep '^[-+] .*image: ' # fails
@@ -32,6 +32,8 @@ k apply -f crd.yaml
 k wait --for condition=established --timeout=60s crd/crates.harbour.example
 echo '{apiVersion: harbour.example/v1, kind: Crate, metadata: {name: c}, spec: [0644, 1.0, 1.5, 1_000, 0x1f, On, yEs, {}, []]}' | k create -f - -o yaml
 k get crates
+echo '{apiVersion: harbour.example/v1beta1, kind: Crate, metadata: {name: d}, size: 1}' | k apply -f -
+echo '{apiVersion: harbour.example/v1beta1, kind: Crate, metadata: {name: e}}' | k apply -f - # fails
 k patch crate c --type=merge -p 'spec: {on: 1}' -o jsonpath='{.spec}' # differs: YAML input
 
 # Fields that exclude each other
@@ -39,7 +41,7 @@ sed 's/replicas: 0/&\n  strategy: {type: Recreate}/' app.yaml | k apply -f - --d
 sed 's/replicas: 0/&\n  strategy: {type: Recreate}/' app.yaml | k apply -f -
 k get deployment web -o jsonpath='{.spec.strategy}'
 k apply -f app.yaml && k get deployment web -o jsonpath='{.spec.strategy}'
-sed 's/^      containers:/      volumes: [{name: data}]\n&/' app.yaml | k apply -f -
+sed 's/^      containers:/      volumes: [{name: data}]\n&/' app.yaml | k apply -f - && k rollout status deployment/web >/dev/null
 sed 's/^      containers:/      volumes: [{name: data, secret: {secretName: s}}]\n&/' app.yaml | k apply -f -
 k get deployment web -o jsonpath='{.spec.template.spec.volumes}'
 sed '/^---/,$d; s/web/old/' app.yaml | k apply --server-side=false -f -

@@ -70,7 +70,9 @@ pub fn validate(
 
 fn image(container: &Container, path: &FieldPath, errors: &mut FieldErrors) {
     let image = container.image.as_deref().unwrap_or_default();
-    if required(errors, &path.child("image"), image) && image.trim() != image {
+    // A template may hold a blank placeholder that a trigger or webhook replaces.
+    let is_template = || path.to_string().contains("template.spec.");
+    if required(errors, &path.child("image"), image) && image.trim() != image && !is_template() {
         errors.push(FieldError::invalid(&path.child("image"), image, "must not have leading or trailing whitespace"));
     }
     let policies = ["Always", "IfNotPresent", "Never"];

@@ -54,7 +54,8 @@ pub fn container(context: &SecurityContext, user_namespace: bool, path: &FieldPa
         errors.push(FieldError::invalid(&escalation, false, "cannot be false when `privileged` is true"));
     }
     let added = context.capabilities.as_ref().and_then(|c| c.add.as_deref()).unwrap_or_default();
-    if added.iter().any(|capability| matches!(capability.as_str(), "SYS_ADMIN" | "CAP_SYS_ADMIN")) {
+    // Kubernetes rejects only this spelling, and manifests such as MetalLB's add `SYS_ADMIN`.
+    if added.iter().any(|capability| capability == "CAP_SYS_ADMIN") {
         errors.push(FieldError::invalid(
             &escalation,
             false,

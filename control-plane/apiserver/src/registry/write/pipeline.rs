@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use serde_json::Value;
+use xebec_kinds::Kind;
+use xebec_model::FieldErrors;
 use xebec_model::{Object, Status};
 
 use super::ownership::track_ownership;
@@ -44,7 +46,7 @@ impl Pipeline {
         self.definitions.establish(context.target, &mut object)?;
         kind.apply_defaults(&mut object);
         self.reservations.allocate(context.target, &mut object, None)?;
-        let errors = run_blocking(kind.runs_expressions(), || kind.validate_create(&object));
+        let errors = validate(context.target.kind, |kind| kind.validate_create(&object));
         reject_if_invalid(context.target, &errors)?;
         self.builtin_admission.admit(context, Operation::Create, &mut object)?;
         self.dynamic_admission.admit_validating(context, Operation::Create, &object).await?;
@@ -75,7 +77,7 @@ impl Pipeline {
         self.definitions.establish(context.target, &mut object)?;
         kind.apply_defaults(&mut object);
         self.reservations.allocate(context.target, &mut object, Some(old))?;
-        let errors = run_blocking(kind.runs_expressions(), || match part {
+        let errors = validate(context.target.kind, |kind| match part {
             Some(part) => kind.validate_part_update(part, &object, old),
             None => kind.validate_update(&object, old),
         });
@@ -84,4 +86,14 @@ impl Pipeline {
         self.dynamic_admission.admit_validating(context, Operation::Update, &object).await?;
         Object::from_value(object)
     }
+}
+
+/// Validates an object in its storage version. Without a conversion webhook, a custom resource still has the shape of
+/// the requested version, and Kubernetes holds it only to that version's schema.
+fn validate(requested: &'static Kind, check: impl Fn(&Kind) -> FieldErrors) -> FieldErrors {
+    let run = |kind: &Kind| run_blocking(kind.runs_expressions(), || check(kind));
+    let errors = run(requested.stored());
+    let is_unconverted =
+        requested.custom.is_some() && requested.kept_as.is_some() && requested.conversion_webhook().is_none();
+    if is_unconverted && !errors.is_empty() { run(requested) } else { errors }
 }
