@@ -46,6 +46,12 @@ impl Clients {
         built.clone().context("built just now")
     }
 
+    /// Returns the newest kubectl. Builds only if it is missing, because another test process may be running the clients.
+    pub fn kubectl() -> Result<PathBuf> {
+        let installed = Clients { dir: dir() }.binary("kubectl");
+        if installed.exists() { Ok(installed) } else { Ok(Clients::build()?.binary("kubectl")) }
+    }
+
     fn build_now() -> Result<Clients> {
         let (sources, dir) = (workspace().join("integration-tests/clients"), dir());
         let bin = dir.join("bin");
