@@ -141,6 +141,6 @@ mod tests {
     fn wide_table_has_two_more_columns() {
         let pod = kind("", "v1", "Pod", "pods", true);
         assert_eq!(table(&[&pod], true).render_pending(false), "pods         v1    true   Pod   get,list   all\n");
-        assert_eq!(table(&[&pod], false).render_pending(false), "pods      v1   true   Pod\n");
+        assert_eq!(table(&[&pod], false).render_pending(false), "pods         v1    true   Pod\n");
     }
 }
