@@ -15,6 +15,9 @@ use xebec_model::encoding::yaml::{self, Reader, YamlError};
 use crate::args::Files;
 use crate::print;
 
+/// Metadata fields that the server sets and does not accept on create.
+const SERVER_SET_FIELDS: [&str; 5] = ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
+
 /// An error in reading manifests.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ManifestError {
@@ -105,9 +108,10 @@ pub(crate) fn parse_fragment(text: &str) -> Result<Value, YamlError> {
 }
 
 /// Removes the identity of an exported object, so that it can be created under another name or in another cluster.
-pub(crate) fn without_identity(mut object: Value) -> Value {
+pub(crate) fn without_server_fields(object: &Value) -> Value {
+    let mut object = object.clone();
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.retain(|field, _| !["uid", "resourceVersion", "managedFields"].contains(&field.as_str()));
+        metadata.retain(|field, _| !SERVER_SET_FIELDS.contains(&field.as_str()));
     }
     object
 }

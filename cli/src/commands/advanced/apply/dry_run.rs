@@ -21,7 +21,7 @@ pub(in crate::commands) async fn dry_run_apply(
     applier: &Applier<'_>,
 ) -> Result<Value> {
     if before.is_none() {
-        return session.apply(target, &manifest::without_identity(wanted.clone()), applier).await;
+        return session.apply(target, &manifest::without_server_fields(wanted), applier).await;
     }
     let last = before.map(|before| takeover::previous_manifest(before, applier.manager)).filter(|last| !last.is_null());
     if let Some((before, last)) = before.zip(last) {

@@ -31,7 +31,7 @@ use crate::commands::deploy::plan::is_unchanged;
 use crate::commands::selection::labelled;
 use crate::commands::tally::Tally;
 use crate::commands::{files, list_of, show_as};
-use crate::manifest::{Manifest, without_identity};
+use crate::manifest::{Manifest, without_server_fields};
 use crate::{merge, print};
 
 /// Attempts to take over field ownership of an object that is being written concurrently.
@@ -183,7 +183,7 @@ impl ApplyTarget<'_> {
         let has_annotation =
             is_main_resource && before.as_ref().is_some_and(|before| !merge::last_applied(before).is_null());
         let wanted = if has_annotation { merge::with_last_applied(object) } else { object.clone() };
-        let wanted = if before.is_none() { without_identity(wanted) } else { wanted };
+        let wanted = if before.is_none() { without_server_fields(&wanted) } else { wanted };
         let applier = Applier { manager: field_manager, force: *force_conflicts, dry_run: dry_run == DryRun::Server };
         let applied = match applier.dry_run && is_main_resource {
             true => dry_run_apply(self.session, self.target.clone(), &wanted, before.as_ref(), &applier).await,
@@ -211,7 +211,11 @@ impl ApplyTarget<'_> {
         let Some(current) = session.find(self.target.clone()).await? else {
             let created = match dry_run {
                 DryRun::Client => wanted,
-                _ => session.create(self.target.clone(), &without_identity(wanted), dry_run == DryRun::Server).await?,
+                _ => {
+                    session
+                        .create(self.target.clone(), &without_server_fields(&wanted), dry_run == DryRun::Server)
+                        .await?
+                }
             };
             return Ok(("created", created));
         };

@@ -9,9 +9,7 @@ use crate::commands::basic::delete;
 use crate::commands::basic::delete::{DeleteOutput, DeletePolicy};
 use crate::commands::selection::SelectedObject;
 use crate::commands::tally::Tally;
-
-/// Metadata fields that the server sets and does not accept on create.
-const SERVER_SET_FIELDS: [&str; 5] = ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
+use crate::manifest::without_server_fields;
 
 impl ApplyTarget<'_> {
     /// Returns `error` unless `--force` applies. If the new object cannot be created, the old one is restored.
@@ -41,14 +39,6 @@ impl ApplyTarget<'_> {
 /// request.
 fn is_invalid(error: &anyhow::Error) -> bool {
     api_status(error).is_some_and(|status| status["reason"] == "Invalid")
-}
-
-fn without_server_fields(object: &Value) -> Value {
-    let mut object = object.clone();
-    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.retain(|field, _| !SERVER_SET_FIELDS.contains(&field.as_str()));
-    }
-    object
 }
 
 #[cfg(test)]

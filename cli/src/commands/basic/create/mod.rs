@@ -181,7 +181,8 @@ async fn create_one(
     let created = match dry_run {
         DryRun::Client => object,
         _ => {
-            let created = session.create(target, &manifest::without_identity(object), dry_run == DryRun::Server).await;
+            let created =
+                session.create(target, &manifest::without_server_fields(&object), dry_run == DryRun::Server).await;
             created.with_context(|| format!("create {name}"))?
         }
     };
