@@ -324,6 +324,11 @@ impl Table {
         self.passwords(route)?.hash_of(name, route.options.login.is_auth_map).map(str::to_owned)
     }
 
+    /// Returns the hash to verify instead if the user does not exist.
+    pub(crate) fn decoy_password(&self, route: &Route, name: &str) -> Option<String> {
+        self.passwords(route)?.decoy_hash(name, route.options.login.is_auth_map).map(str::to_owned)
+    }
+
     /// Returns the rule's credentials, only from its own namespace. The table also holds Secrets that Ingresses in
     /// other namespaces reference.
     fn passwords(&self, route: &Route) -> Option<&Passwords> {

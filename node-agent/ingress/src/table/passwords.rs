@@ -48,6 +48,18 @@ impl Passwords {
         if is_auth_map { self.are_keys_supported } else { self.is_file_supported }
     }
 
+    /// Returns the hash of some user, to spend as much time on an unknown name as on a known one. The same name always
+    /// gets the same hash, because hashes differ in cost.
+    pub(super) fn decoy_hash(&self, name: &str, is_auth_map: bool) -> Option<&str> {
+        let hashes: Vec<&str> = if is_auth_map {
+            self.data.keys().filter_map(|user| self.hash_of(user, true)).collect()
+        } else {
+            lines(text(&self.data, "auth")?).filter_map(|line| line.split(':').nth(1)).collect()
+        };
+        let digest = Sha1::digest([hashes.first()?, name].concat());
+        Some(hashes[usize::from(u16::from_be_bytes([digest[0], digest[1]])) % hashes.len()])
+    }
+
     /// Returns the password hash of a user.
     pub(super) fn hash_of(&self, name: &str, is_auth_map: bool) -> Option<&str> {
         if is_auth_map {

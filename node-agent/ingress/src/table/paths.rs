@@ -4,7 +4,7 @@
 //! length of their text, as in ingress-nginx. An Ingress rule matches every request for its path; a Gateway API rule
 //! may have further conditions, and if they fail the next rule is tried.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regex::bytes::{Regex, RegexBuilder};
 
@@ -21,6 +21,8 @@ pub(super) struct Paths<R> {
     prefixes: BTreeMap<Vec<u8>, Vec<R>>,
     /// The largest number of slashes in any prefix. Lookups ignore path segments beyond it.
     max_depth: usize,
+    /// The lengths of the keys in `prefixes`.
+    prefix_lengths: BTreeSet<usize>,
     /// Longest first.
     patterns: Vec<Pattern<R>>,
 }
@@ -65,8 +67,12 @@ impl PathRule {
 
 /// Compiles a pattern of an Ingress, which matches the start of a path.
 pub(super) fn case_insensitive(source: &str) -> Result<Regex, regex::Error> {
+    unanchored(&format!("^(?:{source})"))
+}
+
+pub(super) fn unanchored(source: &str) -> Result<Regex, regex::Error> {
     // Paths need not be UTF-8, and ingress-nginx matches case-insensitively.
-    let mut builder = RegexBuilder::new(&format!("^(?:{source})"));
+    let mut builder = RegexBuilder::new(source);
     builder.unicode(false).case_insensitive(true).size_limit(MAX_PATTERN_SIZE).build()
 }
 
@@ -87,7 +93,7 @@ fn literal_prefix(pattern: &str) -> &str {
     if rest.starts_with(['*', '?', '{']) { &prefix[..prefix.len().saturating_sub(1)] } else { prefix }
 }
 
-fn has_top_level_alternative(pattern: &str) -> bool {
+pub(super) fn has_top_level_alternative(pattern: &str) -> bool {
     let (mut depth, mut is_in_class, mut characters) = (0_usize, false, pattern.chars());
     while let Some(next) = characters.next() {
         match next {
@@ -110,7 +116,13 @@ pub(super) fn is_pattern(text: &str) -> bool {
 
 impl<R> Default for Paths<R> {
     fn default() -> Self {
-        Paths { exact: BTreeMap::new(), prefixes: BTreeMap::new(), max_depth: 0, patterns: Vec::new() }
+        Paths {
+            exact: BTreeMap::new(),
+            prefixes: BTreeMap::new(),
+            max_depth: 0,
+            prefix_lengths: BTreeSet::new(),
+            patterns: Vec::new(),
+        }
     }
 }
 
@@ -122,6 +134,7 @@ impl<R> Paths<R> {
             PathRule::Prefix(text) => {
                 let text = text.strip_suffix('/').unwrap_or(text);
                 self.max_depth = self.max_depth.max(text.matches('/').count());
+                self.prefix_lengths.insert(text.len());
                 self.prefixes.entry(text.as_bytes().to_vec()).or_default()
             }
             PathRule::Pattern(text, regex) => {
@@ -188,6 +201,18 @@ impl<R> Paths<R> {
                 .find_map(|pattern| Some((first(&pattern.rules, &predicate)?, Matched::Pattern(&pattern.regex))));
             found.or_else(|| Some((first(rules, &predicate)?, Matched::Prefix(length))))
         })
+    }
+
+    /// Returns the rule of the longest prefix, longer than `length`, that the path starts with even if it ends within a
+    /// segment.
+    pub(super) fn find_string_prefix(
+        &self,
+        path: &[u8],
+        length: usize,
+        predicate: impl Fn(&R) -> bool,
+    ) -> Option<(&R, Matched<'_>)> {
+        let mut lengths = self.prefix_lengths.range(..path.len()).rev().take_while(|end| **end > length);
+        lengths.find_map(|end| Some((first(self.prefixes.get(&path[..*end])?, &predicate)?, Matched::Prefix(*end))))
     }
 
     /// Returns the length and rules of each prefix that matches whole segments of the path, longest first.

@@ -72,6 +72,14 @@ pub struct Route {
     pub(super) weighted_backends: Vec<WeightedBackend>,
     /// The canary of an Ingress.
     pub(super) canary: Option<Canary>,
+    pub(super) ingress_path: IngressPath,
+}
+
+/// The properties of a rule that only Ingresses have.
+#[derive(Debug, Default)]
+pub(super) struct IngressPath {
+    /// Whether the path is matched as an nginx location, so that `/a` also matches `/ab`.
+    pub(super) is_string_prefix: bool,
 }
 
 /// A backend that gets some of a rule's requests instead of the primary backend.
@@ -166,6 +174,7 @@ mod tests {
             filters: None,
             weighted_backends: weights.iter().copied().enumerate().map(weighted).collect(),
             canary: None,
+            ingress_path: IngressPath::default(),
         };
         let chosen = |weights: &[u32], random_weight: u32| {
             let mut random = |below: u32| {

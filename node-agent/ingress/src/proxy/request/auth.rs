@@ -83,6 +83,12 @@ impl PasswordVerifier {
         is_valid
     }
 
+    /// Keeps all checks from starting until the result is dropped.
+    #[cfg(test)]
+    pub(in crate::proxy) fn pause(&self) -> impl Drop {
+        self.checks.try_acquire_many(MAX_CONCURRENT_CHECKS as u32).unwrap()
+    }
+
     fn cache(&self) -> MutexGuard<'_, BTreeSet<[u8; 32]>> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -146,13 +152,19 @@ impl Authentication<'_> {
         if !table.has_passwords(route) {
             return Err(Rejection::FailedClosed);
         }
-        let (name, password) = credentials(&self.parts.headers).ok_or_else(unauthorized)?;
-        let hash = table.password(route, &name).ok_or_else(unauthorized)?;
+        let (name, mut password) = credentials(&self.parts.headers).ok_or_else(unauthorized)?;
+        let hash = table.password(route, &name);
+        let is_known = hash.is_some();
+        // A quick rejection would reveal that the user does not exist. So would a cache hit with another user's password.
+        if !is_known {
+            rand::fill(password.as_mut_slice());
+        }
+        let hash = hash.or_else(|| table.decoy_password(route, &name)).ok_or_else(unauthorized)?;
         match timeout(PASSWORD_CHECK_TIMEOUT, self.shared.logins.verify(&route.owner.name.namespace, hash, password))
             .await
         {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(unauthorized()),
+            Ok(true) if is_known => Ok(()),
+            Ok(_) => Err(unauthorized()),
             Err(_) => Err(Rejection::TooManyLogins),
         }
     }

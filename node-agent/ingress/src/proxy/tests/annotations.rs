@@ -48,6 +48,14 @@ async fn basic_auth_admits_only_valid_credentials() {
         sent_request.headers_mut().insert(http::header::AUTHORIZATION, format!("Basic {credentials}").parse().unwrap());
         assert_eq!(send(&mut client, sent_request).await.0, expected, "{credentials}");
     }
+    let paused = running.proxy.shared.logins.pause();
+    let mut unknown_user = request("GET", "/", "");
+    unknown_user.headers_mut().insert(http::header::AUTHORIZATION, "Basic am9objpzZWNyZXQ=".parse().unwrap());
+    let mut response = Box::pin(send(&mut client, unknown_user));
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut response).await;
+    assert!(early.is_err(), "an unknown user was rejected without a password check");
+    drop(paused);
+    assert_eq!(response.await.0, 401);
 }
 
 /// A fake authentication service that admits requests with the cookie `in=1` as user jane, and sends each request to

@@ -58,8 +58,29 @@ const CONFINING: [&str; 8] = [
     "temporal-redirect",
 ];
 /// Substrings of the annotation prefixes of other controllers.
-const CONTROLLERS: [&str; 11] =
-    ["apisix", "citrix", "contour", "haproxy", "higress", "ingress", "konghq", "nginx", "traefik", "tyk", "zalando"];
+const CONTROLLERS: [&str; 12] = [
+    "apisix", "citrix", "contour", "haproxy", "higress", "ingress", "konghq", "nginx", "ngrok", "traefik", "tyk",
+    "zalando",
+];
+/// Substrings of annotation names with which other controllers serve only some networks or requests.
+const EXPOSURE_WORDS: [&str; 12] = [
+    "conditions.",
+    "headers.",
+    "http-header-match",
+    "internal",
+    "mtls",
+    "predicate",
+    "private",
+    "restrict",
+    "route-acl",
+    "skipper-routes",
+    "ssl-profile",
+    "traffic-policy",
+];
+/// Values that select a private load balancer or listener.
+const PRIVATE_VALUES: [&str; 4] = ["cluster-local", "internal", "intranet", "private"];
+/// Common names of Traefik's entry points on the public ports 80 and 443.
+const PUBLIC_ENTRY_POINTS: [&str; 7] = ["external", "http", "https", "public", "web", "web-secure", "websecure"];
 const DISABLED_VALUES: [&str; 5] = ["", "0", "false", "none", "off"];
 
 /// What fails closed because of an unsupported annotation.
@@ -95,7 +116,19 @@ pub(super) fn scope_for_other_controller(key: &str, value: &str) -> Option<FailC
         return None;
     }
     let is_policy = prefix.contains("pomerium") && name == "policy";
-    scope_for_nginx(name, value).or(is_policy.then_some(FailClosedScope::Ingress))
+    scope_for_nginx(name, value).or((is_policy || limits_exposure(name, value)).then_some(FailClosedScope::Ingress))
+}
+
+/// Whether another controller would serve the Ingress only to some networks, or only for some requests.
+fn limits_exposure(name: &str, value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    if name.ends_with("entrypoints") || name.ends_with("entry-points") {
+        return !value.split(',').any(|entry_point| PUBLIC_ENTRY_POINTS.contains(&entry_point.trim()));
+    }
+    EXPOSURE_WORDS.iter().any(|word| name.contains(word))
+        || name == "methods"
+        || (name.starts_with("actions.") && value.contains("fixed-response"))
+        || PRIVATE_VALUES.contains(&value.as_str())
 }
 
 fn suggests_access_control(name: &str) -> bool {

@@ -16,7 +16,7 @@ use super::{Gateways, ListenerKey};
 use crate::table::annotations::Options;
 use crate::table::backends::ServicePortRef;
 use crate::table::filters::{Filters, Mirror};
-use crate::table::route::{Limits, Owner, OwnerKind, Retry, Route, WeightedBackend};
+use crate::table::route::{IngressPath, Limits, Owner, OwnerKind, Retry, Route, WeightedBackend};
 use crate::table::state::Name;
 
 /// Used where a route disables a timeout.
@@ -86,6 +86,7 @@ impl RouteBuilder<'_> {
             limits: limits(rule),
             path: "/".to_owned(),
             rewrite: None,
+            ingress_path: IngressPath::default(),
             weighted_backends: backends
                 .iter()
                 .map(|backend| self.weighted_backend(backend, filters.as_ref()))

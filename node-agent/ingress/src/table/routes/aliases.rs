@@ -9,7 +9,7 @@ use super::{Host, IngressBuilder, TlsClaim};
 use crate::table::annotations::{Options, Redirects};
 use crate::table::paths::PathRule;
 use crate::table::problem::Problem;
-use crate::table::route::{Limits, Owner, Route};
+use crate::table::route::{IngressPath, Limits, Owner, Route};
 use crate::table::state::Name;
 
 impl IngressBuilder<'_> {
@@ -47,6 +47,7 @@ impl IngressBuilder<'_> {
             filters: None,
             weighted_backends: Vec::new(),
             canary: None,
+            ingress_path: IngressPath::default(),
         };
         let mut redirect_host = Host::default();
         redirect_host.paths.rules_mut(&PathRule::Prefix("/".to_owned())).push(Arc::new(route));

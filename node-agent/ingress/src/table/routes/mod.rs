@@ -2,6 +2,7 @@
 
 mod aliases;
 mod canary;
+mod guards;
 mod hosts;
 mod patterns;
 
@@ -24,7 +25,7 @@ use super::ownership::HostAccess;
 use super::passwords::{Passwords, SUPPORTED_HASHES};
 use super::paths::{Matched, PathRule, Paths, is_pattern};
 use super::problem::Problem;
-use super::route::{Limits, Owner, Route, RuleMatch, WeightedBackend};
+use super::route::{IngressPath, Limits, Owner, Route, RuleMatch, WeightedBackend};
 use super::state::Name;
 
 /// The fields of an Ingress that routing needs.
@@ -52,6 +53,14 @@ impl Ingress {
             hosts: of_ingress(&meta.annotations, &spec),
             spec,
         }
+    }
+
+    /// Whether the class or an annotation shows that the Ingress was written for ingress-nginx.
+    fn is_for_nginx(&self) -> bool {
+        let class =
+            self.spec.ingress_class_name.as_ref().or_else(|| self.annotations.get("kubernetes.io/ingress.class"));
+        class.is_some_and(|class| class.contains("nginx"))
+            || self.annotations.iter().any(|(key, _)| key.starts_with(NGINX_PREFIX))
     }
 
     /// Returns the rules for hosts that the Ingress may serve, each with its host in lower case.
@@ -159,6 +168,23 @@ struct Host {
     namespaces: BTreeSet<String>,
 }
 
+impl Host {
+    fn find(&self, path: &[u8], is_allowed: impl Fn(&Arc<Route>) -> bool) -> Option<(&Arc<Route>, Matched<'_>)> {
+        let (found, length) = match self.paths.find(path, &is_allowed) {
+            found @ Some((_, Matched::Prefix(length))) => (found, length),
+            None => (self.fallback.as_ref().filter(|route| is_allowed(route)).map(|route| (route, Matched::Exact)), 0),
+            found => return found,
+        };
+        // A public `/logo` must not take `/logout` from a restricted `/`.
+        let is_restricted = found.is_some_and(|(route, _)| route.options.is_restricted());
+        let applies = |route: &Arc<Route>| {
+            let may_end_within_segment = route.ingress_path.is_string_prefix && !route.path.ends_with('/');
+            may_end_within_segment && is_allowed(route) && (route.options.is_restricted() || !is_restricted)
+        };
+        self.paths.find_string_prefix(path, length, applies).or(found)
+    }
+}
+
 impl Routes {
     /// In a conflict, the oldest Ingress wins.
     pub(super) fn new(mut ingresses: Vec<&Ingress>, access: HostAccess) -> Routes {
@@ -173,9 +199,11 @@ impl Routes {
             builder.tls();
             builder.login();
         }
-        others
-            .iter()
-            .for_each(|(ingress, options)| IngressBuilder::new(&mut routes, ingress, options).widen_exact_paths());
+        for (ingress, options) in &others {
+            let mut builder = IngressBuilder::new(&mut routes, ingress, options);
+            builder.widen_exact_paths();
+            builder.widen_patterns();
+        }
         canaries.iter().for_each(|(ingress, options)| IngressBuilder::new(&mut routes, ingress, options).canary());
         others.iter().for_each(|(ingress, options)| IngressBuilder::new(&mut routes, ingress, options).aliases());
         routes.order_patterns(&others.iter().map(|(ingress, _)| (&ingress.name, *ingress)).collect());
@@ -204,8 +232,7 @@ impl Routes {
         let applies = |route: &Arc<Route>| is_permitted(&route.owner.name.namespace);
         let host_match = found.and_then(|(host, specificity)| {
             let is_allowed = |route: &Arc<Route>| specificity.0 || applies(route);
-            let fallback = || Some((host.fallback.as_ref().filter(|route| is_allowed(route))?, Matched::Exact));
-            let (route, matched) = host.paths.find(path, is_allowed).or_else(fallback)?;
+            let (route, matched) = host.find(path, is_allowed)?;
             Some(RuleMatch { route, matched, specificity: Some(specificity) })
         });
         host_match.or_else(|| {
@@ -324,7 +351,7 @@ impl IngressBuilder<'_> {
                 );
             }
         };
-        if let Some(route) = self.route(&path.backend, Some(text), options) {
+        if let Some(route) = self.route(&path.backend, Some((path, &rule)), options) {
             self.insert(host, &rule, route, &host_path);
         }
     }
@@ -332,13 +359,23 @@ impl IngressBuilder<'_> {
     fn insert(&mut self, host: &str, rule: &PathRule, route: Arc<Route>, host_path: &str) {
         let routes = self.routes.hosts.entry(host.to_owned()).or_default().paths.rules_mut(rule);
         let Some(existing) = routes.first_mut() else { return routes.push(route) };
+        let is_same_namespace = existing.owner.name.namespace == route.owner.name.namespace;
+        // The dropped rule may guard more paths than the one that stays.
+        if is_same_namespace
+            && route.ingress_path.is_string_prefix
+            && route.options.is_restricted()
+            && !route.path.ends_with('/')
+            && let Some(existing) = Arc::get_mut(existing)
+        {
+            existing.ingress_path.is_string_prefix = true;
+            existing.path.clone_from(&route.path);
+        }
         // A duplicate, possibly differing in a trailing slash.
         if existing.owner == route.owner && existing.backends().eq(route.backends()) {
             return;
         }
         let existing_owner = existing.owner.clone();
-        let bypasses_access_control = existing_owner.name.namespace == route.owner.name.namespace
-            && route.options.is_more_restricted_than(&existing.options);
+        let bypasses_access_control = is_same_namespace && route.options.is_more_restricted_than(&existing.options);
         let message = match Arc::get_mut(existing).filter(|_| bypasses_access_control) {
             Some(existing) => {
                 existing.options = existing.options.failing_closed();
@@ -352,33 +389,21 @@ impl IngressBuilder<'_> {
         self.report("PathTaken", message);
     }
 
-    /// On a host with regular expressions, ingress-nginx treats exact paths as patterns too. This is replicated only
-    /// for access-restricted rules, and only if no other rule has the path.
-    fn widen_exact_paths(&mut self) {
-        let ingress = self.ingress;
-        let paths = if self.options.is_restricted() { ingress.paths(&self.routes.access) } else { Vec::new() };
-        for (host, path) in paths.into_iter().filter(|(_, path)| path.path_type == "Exact") {
-            let (text, options) = (path_text(path), self.options_for(&host));
-            let (rule, options) = match patterns::rule(text, self.regexes(&host, text)) {
-                Ok(rule @ PathRule::Pattern(..)) => (rule, options),
-                Ok(_) => continue,
-                Err(_) => (PathRule::covering(text), options.failing_closed()),
-            };
-            let route = self.route(&path.backend, Some(text), options);
-            let routes = self.routes.hosts.entry(host).or_default().paths.rules_mut(&rule);
-            if routes.is_empty() {
-                routes.extend(route);
-            }
-        }
-    }
-
     /// Builds the route for a rule; `path` is `None` for the default backend. An access-restricted rule is retained
     /// even without a valid backend.
-    fn route(&mut self, backend: &IngressBackend, path: Option<&str>, options: Arc<Options>) -> Option<Arc<Route>> {
+    fn route(
+        &mut self,
+        backend: &IngressBackend,
+        path: Option<(&HTTPIngressPath, &PathRule)>,
+        options: Arc<Options>,
+    ) -> Option<Arc<Route>> {
         let index = self.backend_index(backend, options.protocol);
         if index.is_none() && !options.is_restricted() {
             return None;
         }
+        let is_string_prefix = matches!(path, Some((path, PathRule::Prefix(_))) if path.path_type == "ImplementationSpecific")
+            && (options.is_restricted() || self.ingress.is_for_nginx());
+        let path = path.map(|(path, _)| path_text(path));
         let rewrite = options.rewrite.clone().filter(|rewrite| path.is_some_and(|path| !rewrite.is_noop(path)));
         Some(Arc::new(Route {
             owner: Owner::ingress(&self.ingress.name),
@@ -389,6 +414,7 @@ impl IngressBuilder<'_> {
             filters: self.filters.clone(),
             weighted_backends: vec![WeightedBackend { backend: index, weight: 1, filters: self.filters.clone() }],
             canary: None,
+            ingress_path: IngressPath { is_string_prefix },
         }))
     }
 

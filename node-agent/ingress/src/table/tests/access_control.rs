@@ -99,3 +99,83 @@ fn dropping_a_rule_does_not_bypass_its_access_control() {
     check(&table, &[("a.example/", "pod1")]);
     assert_eq!(reasons(&table), ["canary BadCanary"]);
 }
+
+/// Builds a table with a public `/` and one annotated path of type `ImplementationSpecific`.
+fn beside_public_root(annotations: &Value, text: &str) -> Table {
+    table(vec![
+        ingress("site", "1", &json!({}), rules_to("a.example", &["/"], "a")),
+        ingress("admin", "2", annotations, rules(&[("a.example", json!([path("ImplementationSpecific", text, "b")]))])),
+    ])
+}
+
+#[test]
+fn implementation_specific_path_guards_every_path_that_starts_with_it() {
+    let guarded = beside_public_root(&annotations(&[ALLOWLIST]), "/admin");
+    check_access(&guarded, &[("/admin.html", "guarded"), ("/admins/1", "guarded"), ("/admi", "open")]);
+    let closed = beside_public_root(&json!({"konghq.com/plugins": "key-auth"}), "/admin");
+    check_access(&closed, &[("/admin.html", "closed")]);
+    check(&beside_public_root(&json!({}), "/admin"), &[("a.example/admin.html", "pod1")]);
+}
+
+#[test]
+fn conflicting_path_closes_all_that_its_guard_covers() {
+    let admin = rules(&[("a.example", json!([path("ImplementationSpecific", "/admin", "b")]))]);
+    let table = table(vec![
+        ingress("site", "1", &json!({}), rules_to("a.example", &["/", "/admin"], "a")),
+        ingress("admin", "2", &annotations(&[ALLOWLIST]), admin),
+    ]);
+    check_access(&table, &[("/admin.html", "closed"), ("/", "open")]);
+}
+
+#[test]
+fn guard_covers_the_path_syntax_of_other_controllers() {
+    for (text, closed, open) in [
+        ("/admin/*", "/admin/", "/administrator"),
+        ("/admin/*", "/admin", "/admi"),
+        ("/admin*", "/admins/1", "/admi"),
+        ("/*/edit", "/page/1/edit", "/page/1"),
+        ("/*.php", "/a%0A/b.php", "/b.png"),
+        ("/v?/staff", "/v2/staff", "/v2/shop"),
+        ("/admin/.*", "/admin/x", "/shop"),
+        ("/(staff|admin)", "/admin/x", "/shop"),
+        ("/~/users/\\d+", "/users/7", "/users/me"),
+        ("/users/{id}/edit", "/users/7/edit", "/shop"),
+        ("/users/:id/edit", "/users/7/edit", "/users/7"),
+    ] {
+        let table = beside_public_root(&json!({"alb.ingress.kubernetes.io/auth-type": "oidc"}), text);
+        check_access(&table, &[(closed, "closed"), (open, "open")]);
+    }
+    check_access(&beside_public_root(&annotations(&[ALLOWLIST]), "/admin/*"), &[("/admin/x", "guarded")]);
+    assert_eq!(reasons(&beside_public_root(&json!({}), "/admin/*")), ["admin BadPath"]);
+}
+
+#[test]
+fn ingress_for_a_private_network_is_not_served_to_everyone() {
+    for (key, value, expected) in [
+        ("traefik.ingress.kubernetes.io/router.entrypoints", "internal", "closed"),
+        ("traefik.ingress.kubernetes.io/router.entrypoints", "vpn, websecure-lan", "closed"),
+        ("traefik.ingress.kubernetes.io/router.entrypoints", "internal, web", "open"),
+        ("traefik.ingress.kubernetes.io/frontend-entry-points", "office", "closed"),
+        ("traefik.ingress.kubernetes.io/frontend-entry-points", "http,https", "open"),
+        ("alb.ingress.kubernetes.io/scheme", "internal", "closed"),
+        ("alb.ingress.kubernetes.io/scheme", "internet-facing", "open"),
+        ("alb.ingress.kubernetes.io/address-type", "intranet", "closed"),
+        ("alb.ingress.kubernetes.io/conditions.web", r#"[{"field":"source-ip"}]"#, "closed"),
+        ("alb.ingress.kubernetes.io/actions.no", r#"{"type":"fixed-response"}"#, "closed"),
+        ("alb.ingress.kubernetes.io/actions.ssl-redirect", r#"{"type":"redirect"}"#, "open"),
+        ("alb.ingress.kubernetes.io/healthcheck-path", "/internal/health", "open"),
+        ("appgw.ingress.kubernetes.io/use-private-ip", "true", "closed"),
+        ("appgw.ingress.kubernetes.io/use-private-ip", "false", "open"),
+        ("zalando.org/skipper-predicate", r#"ClientIP("10.0.0.0/8")"#, "closed"),
+        ("zalando.org/skipper-routes", "Path(\"/admin\") -> status(403) -> <shunt>", "closed"),
+        ("zalando.org/aws-load-balancer-scheme", "internal", "closed"),
+        ("konghq.com/methods", "GET", "closed"),
+        ("haproxy.org/route-acl", "src 10.0.0.0/8", "closed"),
+        ("k8s.ngrok.com/traffic-policy", "login", "closed"),
+        ("cert-manager.io/cluster-issuer", "internal", "open"),
+    ] {
+        let table = beside_public_root(&json!({key: value}), "/admin");
+        assert_eq!(reasons(&table).len(), usize::from(expected == "closed"), "{key}: {value}");
+        check_access(&table, &[("/admin", expected)]);
+    }
+}
