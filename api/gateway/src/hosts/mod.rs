@@ -113,10 +113,12 @@ impl fmt::Display for Claimant {
     }
 }
 
-/// Returns all hosts of an Ingress, in lowercase: from its rules, `tls`, server aliases and the `www` redirect.
+/// Returns the hosts that an Ingress claims, in lowercase: from its rules, server aliases and the `www` redirect, and
+/// the exact hosts in `tls` that it routes without naming them in a rule. A certificate alone claims nothing.
 pub fn of_ingress(annotations: &StringMap, spec: &IngressSpec) -> BTreeSet<String> {
     let rule_hosts = || spec.rules.iter().flatten().filter_map(|rule| rule.host.as_deref());
     let tls_hosts = spec.tls.iter().flatten().flat_map(|tls| tls.hosts.iter().flatten()).map(String::as_str);
+    let tls_hosts = tls_hosts.filter(|host| !host.starts_with('*') && routes_implicitly(spec, host));
     let aliases = annotations.get(ALIASES).into_iter().flat_map(|value| value.split(',')).map(str::trim);
     let mut hosts: BTreeSet<String> =
         rule_hosts().chain(tls_hosts).chain(aliases).map(str::to_ascii_lowercase).collect();
@@ -125,6 +127,17 @@ pub fn of_ingress(annotations: &StringMap, spec: &IngressSpec) -> BTreeSet<Strin
     }
     hosts.retain(|host| is_host(host));
     hosts
+}
+
+/// Whether a wildcard rule, a rule without a host or the default backend of an Ingress without rules routes `host`.
+fn routes_implicitly(spec: &IngressSpec, host: &str) -> bool {
+    let rules = spec.rules.as_deref().unwrap_or_default();
+    if rules.is_empty() {
+        return spec.default_backend.is_some();
+    }
+    let parent = host.split_once('.').map_or("", |(_, parent)| parent);
+    let mut patterns = rules.iter().map(|rule| rule.host.as_deref().unwrap_or_default());
+    patterns.any(|pattern| pattern.is_empty() || pattern.strip_prefix("*.") == Some(parent))
 }
 
 /// Returns the host with `www.` added or removed.

@@ -65,6 +65,21 @@ fn ingress_claims_rule_tls_alias_and_redirect_hosts() {
     assert_eq!(Vec::from_iter(hosts), ["a.example", "alias.example", "tls.example", "www.a.example"]);
 }
 
+#[test]
+fn tls_host_is_claimed_only_if_it_is_exact_and_routed() {
+    for (mut spec, expected) in [
+        (json!({"rules": [{"host": "a.example"}]}), &["a.example"][..]),
+        (json!({"rules": [{"host": "a.example"}], "defaultBackend": {}}), &["a.example"]),
+        (json!({"rules": [{"host": "*.example"}]}), &["*.example", "b.example"]),
+        (json!({"rules": [{}]}), &["b.example", "wiki.home.example"]),
+        (json!({"defaultBackend": {}}), &["b.example", "wiki.home.example"]),
+    ] {
+        spec["tls"] = json!([{"hosts": ["*.home.example", "wiki.home.example", "b.example"]}]);
+        let hosts = of_ingress(&StringMap::default(), &serde_json::from_value(spec.clone()).unwrap());
+        assert_eq!(Vec::from_iter(hosts), expected, "{spec}");
+    }
+}
+
 /// Resolves ownership for a Gateway in `infra` with one listener, and routes for `shop.example.org` in `a` and `b`.
 fn behind_gateway(hostname: &str, from: &str) -> (Owners, Vec<String>) {
     let listener =

@@ -26,7 +26,7 @@ pub struct IngressInfo {
     pub has_tls: bool,
     /// The name of the password Secret.
     pub passwords: Option<String>,
-    /// All hosts that the Ingress names.
+    /// The hosts that the Ingress claims.
     pub hosts: BTreeSet<String>,
 }
 

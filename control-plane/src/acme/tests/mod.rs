@@ -225,6 +225,20 @@ async fn recorded_host_owner_wins_over_an_older_ingress() {
 }
 
 #[tokio::test]
+async fn no_certificate_is_ordered_for_a_tls_host_that_another_namespace_routes() {
+    let mut cluster = Cluster::new((3, 1)).await;
+    cluster.ingress(&["a.example"]).await;
+    let fixture = &cluster.fixture;
+    let tls = json!({"spec": {"tls": [{"hosts": ["a.example", "shop.example"], "secretName": "tls"}]}});
+    fixture.registry.merge(&cx(), &target("ingresses", Some("default"), "web"), tls, "test").await.unwrap();
+    fixture.create(&target("namespaces", None, "shop"), json!({})).await.unwrap();
+    let routed = json!({"spec": {"ingressClassName": "xebec", "rules": [{"host": "shop.example"}]}});
+    fixture.create(&target("ingresses", Some("shop"), "web"), routed).await.unwrap();
+    assert_eq!(cluster.orders().await, 0);
+    assert!(cluster.event("CertificateFailed").await.contains("belongs to namespace shop"));
+}
+
+#[tokio::test]
 async fn plain_http_is_allowed_only_for_a_loopback_directory() {
     let web = |directory: &str| {
         http_client::AcmeHttpClient::new(&AcmeSettings { directory: directory.to_owned(), ..AcmeSettings::default() })

@@ -22,8 +22,9 @@ pub(super) type CertificateResult = Result<Arc<CertifiedKey>, String>;
 /// The certificates referenced by Ingresses and Gateways.
 #[derive(Debug, Default)]
 pub(super) struct Certificates {
-    /// Certificates of Ingresses. A wildcard key matches one label, and the empty key matches every host.
-    by_host: BTreeMap<String, HostCertificate>,
+    /// Certificates of Ingresses. A wildcard key matches one label, and the empty key matches every host. Each list is
+    /// in order of preference, because several namespaces may use the same wildcard, each for its own hosts.
+    by_host: BTreeMap<String, Vec<HostCertificate>>,
     access: HostAccess,
     /// Certificates of Gateways.
     by_secret: BTreeMap<Name, Arc<CertifiedKey>>,
@@ -74,9 +75,10 @@ impl Certificates {
 
     fn offer(&mut self, host: &str, key: &Arc<CertifiedKey>, namespace: &str) {
         let covers_host = is_valid_for(key, host);
-        if self.by_host.get(host).is_none_or(|existing| covers_host && !existing.covers_host) {
-            let certificate = HostCertificate { key: key.clone(), namespace: namespace.to_owned(), covers_host };
-            self.by_host.insert(host.to_owned(), certificate);
+        let offers = self.by_host.entry(host.to_owned()).or_default();
+        let position = offers.partition_point(|earlier| earlier.covers_host || !covers_host);
+        if offers.iter().take(position).all(|preferred| preferred.namespace != namespace) {
+            offers.insert(position, HostCertificate { key: key.clone(), namespace: namespace.to_owned(), covers_host });
         }
     }
 
@@ -100,9 +102,14 @@ impl Certificates {
 
     /// Returns the certificates that may be served for a host, most specific first.
     fn candidates(&self, host: &str) -> impl Iterator<Item = (&HostCertificate, Specificity)> {
-        let matching = host_keys(host).filter_map(move |key| Some((self.by_host.get(&*key)?, specificity(&key))));
-        matching.filter(move |(candidate, (is_exact, _))| {
-            *is_exact || self.access.permits_default(host, &candidate.namespace)
+        host_keys(host).filter_map(move |key| {
+            let offers = self.by_host.get(&*key)?;
+            let specificity @ (is_exact, _) = specificity(&key);
+            if is_exact {
+                return Some((offers.first()?, specificity));
+            }
+            let is_permitted = self.access.default_filter(host);
+            Some((offers.iter().find(|offer| is_permitted(&offer.namespace))?, specificity))
         })
     }
 

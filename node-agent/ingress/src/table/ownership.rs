@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use xebec_gateway::hosts::{Claimant, ClaimantKind, Claims, HostOwner, NAMESPACE, OwnerRecord, Owners, SHARE_WITH};
+use xebec_gateway::hosts::{
+    Claimant, ClaimantKind, Claims, Conflict, HostOwner, NAMESPACE, OwnerRecord, Owners, SHARE_WITH,
+};
 use xebec_model::settings::security_settings::Protection;
 
 use super::gateways::GatewayObjects;
@@ -33,7 +35,13 @@ impl HostAccess {
     /// Whether the namespace's wildcards and defaults apply to the host. Those in `kube-system` belong to the
     /// administrator and apply to all hosts.
     pub(super) fn permits_default(&self, host: &str, namespace: &str) -> bool {
-        namespace == NAMESPACE || self.permits(host, namespace)
+        self.default_filter(host)(namespace)
+    }
+
+    /// Like [`Self::permits_default`], for checking many namespaces with one lookup of the host.
+    pub(super) fn default_filter(&self, host: &str) -> impl Fn(&str) -> bool {
+        let owner = self.owner(host);
+        move |namespace| namespace == NAMESPACE || owner.is_none_or(|owner| owner.permits(namespace))
     }
 }
 
@@ -46,15 +54,16 @@ pub(super) struct Ownership {
 
 impl Ownership {
     pub(super) fn new<'a>(
-        ingresses: impl Iterator<Item = &'a Ingress>,
+        ingresses: impl Iterator<Item = &'a Ingress> + Clone,
         gateways: &'a GatewayObjects,
         record: &OwnerRecord,
         is_enforced: bool,
     ) -> Ownership {
         let mut claims = Claims::default();
-        ingresses.for_each(|ingress| claims.add_ingress(&ingress.claimant, &ingress.hosts));
+        ingresses.clone().for_each(|ingress| claims.add_ingress(&ingress.claimant, &ingress.hosts));
         gateways.add_claims(&mut claims);
         let (owners, mut conflicts) = claims.resolve(record);
+        conflicts.extend(ingresses.flat_map(|ingress| certificate_conflicts(ingress, &owners)));
         // Report each pair of objects once, however many hosts they share.
         let mut pairs = BTreeSet::new();
         conflicts.retain(|conflict| pairs.insert((conflict.refused.to_string(), conflict.owner.to_string())));
@@ -69,6 +78,15 @@ impl Ownership {
     pub(super) fn problems(&self, is_served: impl Fn(&Owner) -> bool) -> impl Iterator<Item = Problem> {
         self.conflicts.iter().filter(move |[refused, _]| is_served(&refused.owner)).flatten().cloned()
     }
+}
+
+/// Returns the hosts in `tls` that belong to another namespace. They are not claims, so resolving does not report them.
+fn certificate_conflicts<'a>(ingress: &'a Ingress, owners: &Owners) -> impl Iterator<Item = Conflict<'a>> {
+    let hosts = ingress.spec.tls.iter().flatten().flat_map(|tls| tls.hosts.iter().flatten());
+    hosts.map(|host| host.to_ascii_lowercase()).filter_map(|host| {
+        let owner = owners.of(&host).filter(|owner| !owner.permits(&ingress.name.namespace))?;
+        Some(Conflict { host, refused: &ingress.claimant, owner: owner.claimant.clone() })
+    })
 }
 
 fn problems(host: &str, refused: &Claimant, owner: &Claimant, is_enforced: bool) -> [Problem; 2] {

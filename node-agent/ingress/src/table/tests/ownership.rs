@@ -95,3 +95,41 @@ fn a_foreign_wildcard_does_not_hide_the_owners_rules_for_all_hosts() {
     let table = table(vec![ingress("web", "1", &json!({}), owner_spec), foreign, security("ingress-hosts", "enforce")]);
     check(&table, &[("login.shop.example/", "pod1"), ("www.shop.example/", "no endpoints")]);
 }
+
+/// Builds a table in which `shop` routes `HOST`, and the older `other` routes only `www.shop.example` but has a
+/// certificate for `foreign_tls_host`, which an earlier release recorded as its own.
+fn with_foreign_certificate(foreign_tls_host: &str, own_tls: Value) -> Table {
+    let mut foreign = rules_to("www.shop.example", &["/"], "b");
+    foreign["tls"] = json!([{"hosts": [foreign_tls_host], "secretName": "tls"}]);
+    let mut own = rules_to(HOST, &["/"], "a");
+    own["tls"] = own_tls;
+    table(vec![
+        in_namespace(ingress("old", "1", &json!({}), foreign), "other"),
+        in_namespace(secret("tls", &["*.shop.example", "other.example"]), "other"),
+        ingress("web", "2", &json!({}), own),
+        secret("tls", &["*.shop.example"]),
+        security("ingress-hosts", "enforce"),
+        host_record(&json!({foreign_tls_host.replace('*', "_"): "other"}), ""),
+    ])
+}
+
+#[test]
+fn certificate_neither_claims_nor_serves_a_host_that_another_namespace_routes() {
+    for (tls_host, expected) in
+        [("*.shop.example", &[][..]), (HOST, &["other/old HostTaken", "shop/web HostContested"])]
+    {
+        let table = with_foreign_certificate(tls_host, json!([]));
+        check(&table, &[("login.shop.example/", "pod1")]);
+        assert!(table.certificate(EntryPoint::Https, Some(HOST)).is_none() && !table.has_https(HOST), "{tls_host}");
+        let reported = messages(&table);
+        let reasons = reported.iter().filter_map(|message| message.split(':').next());
+        assert_eq!(Vec::from_iter(reasons.filter(|reason| reason.contains(" Host"))), expected);
+    }
+}
+
+#[test]
+fn each_namespace_serves_its_own_certificate_for_the_same_wildcard() {
+    let table = with_foreign_certificate("*.shop.example", json!([{"hosts": ["*.shop.example"], "secretName": "tls"}]));
+    let is_foreign = |host| is_valid_for(&table.certificate(EntryPoint::Https, Some(host)).unwrap(), "other.example");
+    assert!(!is_foreign(HOST) && is_foreign("www.shop.example"));
+}

@@ -167,6 +167,20 @@ fn a_host_stays_with_the_namespace_that_claimed_it_first() {
 }
 
 #[test]
+fn recorded_wildcard_that_only_a_certificate_names_is_released() {
+    let mut cluster = cluster();
+    let spec = json!({"rules": [{"host": "www.home.example"}], "tls": [{"hosts": ["*.home.example"]}]});
+    cluster.create(with(ingress("web", "ours", &[]), json!({"spec": spec}))).unwrap();
+    cluster.settle();
+    cluster.edit(&config_map("xebec-hosts"), json!({"data": {"_.home.example": "default"}}));
+    let wiki = json!({"metadata": {"namespace": "shop"}, "spec": {"rules": [{"host": "wiki.home.example"}]}});
+    cluster.create(with(ingress("wiki", "ours", &[]), wiki)).unwrap();
+    cluster.settle();
+    let expected = json!({"wiki.home.example": "shop", "www.home.example": "default"});
+    assert_eq!(cluster.get(&config_map("xebec-hosts")).unwrap()["data"], expected);
+}
+
+#[test]
 fn ingress_of_an_unknown_class_reserves_its_host() {
     let mut cluster = cluster();
     let in_shop = |name, class| with(ingress(name, class, &["key"]), json!({"metadata": {"namespace": "shop"}}));
