@@ -20,6 +20,10 @@ pub const PROXY_LABEL: (&str, &str) = ("app.kubernetes.io/name", "xebec-ingress"
 pub const PROXY_ROLE: &str = "system:ingress";
 /// The port of a proxy pod's status endpoint.
 pub const PROXY_STATUS_PORT: u16 = 8081;
+/// The class of Ingresses that only reserve hosts. No IngressClass is expected to have this name.
+pub const RESERVATION_CLASS: &str = "none";
+/// The reason of the event on an Ingress whose class does not exist, or that has none while there is no default.
+pub const NO_CLASS_REASON: &str = "NoIngressClass";
 const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
 /// The relevant fields of an IngressClass.

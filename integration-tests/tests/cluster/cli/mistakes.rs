@@ -37,6 +37,8 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     says("nodes", "is ready")?;
     run("create ingress a --class=mistakes --rule=/=absent:80")?;
     says("ingress/a", "IngressClass mistakes does not exist")?;
+    run("create ingress reserved --class=none --rule=reserved.mistakes.example/=absent:80")?;
+    says("ingress/reserved", "only reserves its hosts")?;
     let class = "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: mistakes}, spec: {controller: a.example/b}}";
     client.run_with_input(&["create", "-f", "-"], class)?;
     says("ingress/a", "Service absent, which does not exist")?;

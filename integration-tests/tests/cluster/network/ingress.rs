@@ -26,8 +26,9 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     std::fs::write(&ca_file, certified.cert.pem()).with_context(|| format!("write {}", ca_file.display()))?;
     let objects = objects(&certified.cert.pem(), &certified.signing_key.serialize_pem());
     client.run_with_input(&["apply", "-f", "-"], &objects)?;
-    let result =
-        check_routing(cluster, &client, &ca_file).and_then(|()| check_host_ownership(cluster, &client, &ca_file));
+    let result = check_routing(cluster, &client, &ca_file)
+        .and_then(|()| check_host_ownership(cluster, &client, &ca_file))
+        .and_then(|()| check_class_takeover(cluster, &client, &ca_file));
     client.run_with_input(&["delete", "-f", "-"], &objects)?;
     result?;
     wait::until("the proxy to be deleted with the last Ingress", PROXY_TIMEOUT, || {
@@ -99,6 +100,41 @@ fn check_host_ownership(cluster: &Cluster, client: &Client, ca_file: &Path) -> R
     });
     client.run(&["delete", "ingress", "intruder", "-n", "default"])?;
     result
+}
+
+/// Checks that Ingresses of the class `nginx` are explained until the administrator gives that class to Xebec.
+fn check_class_takeover(cluster: &Cluster, client: &Client, ca_file: &Path) -> Result<()> {
+    let run = |line: &str| client.run(&Vec::from_iter(["-n", shop::NAMESPACE].into_iter().chain(line.split(' '))));
+    let prints = |line: &str, expected: &str| {
+        wait::until(expected, PROXY_TIMEOUT, || {
+            let output = run(line)?;
+            ensure!(output.contains(expected), "{output}");
+            Ok(())
+        })
+    };
+    let set_controller = |controller: &str| {
+        let class = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "nginx"},
+            "spec": {"controller": controller},
+        });
+        client.run_with_input(&["replace", "--force", "-f", "-"], &class.to_string())
+    };
+    let ingresses = [("field", "--class=nginx"), ("legacy", "--annotation=kubernetes.io/ingress.class=nginx")];
+    for (name, class) in ingresses {
+        run(&format!("create ingress {name} {class} --rule={name}.example/=till:80"))?;
+        prints(&format!("describe ingress {name}"), "NoIngressClass")?;
+        prints(&format!("why ingress/{name}"), "IngressClass nginx does not exist")?;
+    }
+    set_controller("k8s.io/ingress-nginx")?;
+    prints("why ingress/legacy", "recreate IngressClass nginx")?;
+    set_controller("xebec.io/ingress")?;
+    let worker = cluster.workers.first().context("there is no worker")?.host.address.to_string();
+    for (name, _) in ingresses {
+        let host = format!("{name}.example");
+        wait::until("the class nginx to be served", PROXY_TIMEOUT, || fetch("http", &host, &worker, ca_file))?;
+        prints(&format!("why ingress/{name}"), "is served at")?;
+    }
+    run("delete ingress/field ingress/legacy ingressclass/nginx").map(drop)
 }
 
 /// Sends a request for `host` to the node's address and returns the response body.

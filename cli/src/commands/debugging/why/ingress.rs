@@ -2,11 +2,14 @@
 
 use anyhow::Result;
 use serde_json::Value;
+use xebec_model::networking::ingress_class::{CONTROLLER, IS_DEFAULT, NO_CLASS_REASON, RESERVATION_CLASS};
+use xebec_proto::v1::Representation;
 
 use super::finding::{Finding, Health};
 use super::pod_context::{first_line, list, text};
 use super::{CrashLogs, ignore_forbidden};
-use crate::client::{Kinds, Session};
+use crate::args::Filter;
+use crate::client::{Kinds, ListQuery, Session};
 use crate::print;
 
 pub(super) async fn explain(
@@ -19,10 +22,12 @@ pub(super) async fn explain(
     let name = print::name(ingress);
     let edit = format!("`xebec edit ingress {name}`");
     let address = &ingress["status"]["loadBalancer"]["ingress"][0];
-    let class = text(ingress, "/spec/ingressClassName");
-    if address.is_null() && is_missing(session, kinds, "ingressclasses", class).await? {
-        let advice = format!("Set ingressClassName to a class from `xebec get ingressclasses`: {edit}");
-        return Ok(Finding::unhealthy(format!("is not served: IngressClass {class} does not exist"), advice));
+    let classes = list_classes(session, kinds).await?;
+    let class = classes.as_deref().and_then(|classes| class_of(ingress, classes));
+    let missing_class = (classes.is_some() && class.is_none()).then(|| explain_missing_class(ingress, &edit));
+    // With an address, it may be served by a controller that needs no IngressClass.
+    if let Some(finding) = missing_class.filter(|_| address.is_null()) {
+        return Ok(finding);
     }
     let paths = list(ingress, "/spec/rules").iter().flat_map(|rule| list(rule, "/http/paths"));
     let mut backends: Vec<&Value> = paths.filter_map(|path| path.pointer("/backend/service")).collect();
@@ -42,7 +47,8 @@ pub(super) async fn explain(
             return Ok(Finding::unhealthy(format!("has no certificate: Secret {secret} does not exist"), advice));
         }
     }
-    let warning = events.iter().rev().find(|event| event["type"] == "Warning");
+    let is_resolved = |event: &Value| event["reason"] == NO_CLASS_REASON && class.is_some();
+    let warning = events.iter().rev().find(|event| event["type"] == "Warning" && !is_resolved(event));
     let warning = warning.map(|event| format!("Its last warning was: {}", first_line(text(event, "/message"))));
     Ok(match address["ip"].as_str().or(address["hostname"].as_str()) {
         Some(address) => {
@@ -50,8 +56,53 @@ pub(super) async fn explain(
         }
         None => {
             let advice = "Check its class and controller; for the built-in one, run `xebec why daemonset/ingress -n kube-system`";
+            let warning = warning.or_else(|| class.and_then(other_controller_advice));
             Finding::pending("has no address yet", warning.as_deref().unwrap_or(advice))
         }
+    })
+}
+
+/// Returns `None` if the user may not list IngressClasses.
+async fn list_classes(session: &Session, kinds: &Kinds) -> Result<Option<Vec<Value>>> {
+    let kind = kinds.find("ingressclasses")?;
+    let query = ListQuery { kind, name: None, filter: &Filter::default(), representation: Representation::Object };
+    Ok(ignore_forbidden(session.list(&query).await)?.map(|result| result.items))
+}
+
+fn class_name(ingress: &Value) -> Option<&str> {
+    let legacy = &ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"];
+    ingress["spec"]["ingressClassName"].as_str().or(legacy.as_str())
+}
+
+fn class_of<'a>(ingress: &Value, classes: &'a [Value]) -> Option<&'a Value> {
+    classes.iter().find(|class| match class_name(ingress) {
+        Some(name) => print::name(class) == name,
+        None => class["metadata"]["annotations"][IS_DEFAULT] == "true",
+    })
+}
+
+fn explain_missing_class(ingress: &Value, edit: &str) -> Finding {
+    let advice = format!("Set ingressClassName to a class from `xebec get ingressclasses`: {edit}");
+    match class_name(ingress) {
+        Some(RESERVATION_CLASS) => {
+            Finding::healthy(format!("only reserves its hosts: its class is {RESERVATION_CLASS}"))
+        }
+        Some(class) => Finding::unhealthy(
+            format!("is not served: IngressClass {class} does not exist"),
+            format!("{advice}, or create the IngressClass with spec.controller: {CONTROLLER}"),
+        ),
+        None => Finding::unhealthy("is not served: it has no class, and no IngressClass is the default", advice),
+    }
+}
+
+fn other_controller_advice(class: &Value) -> Option<String> {
+    let name = print::name(class);
+    let controller = text(class, "/spec/controller");
+    (controller != CONTROLLER).then(|| {
+        format!(
+            "Check that the controller {controller} runs, or recreate IngressClass {name} with spec.controller: \
+             {CONTROLLER}"
+        )
     })
 }
 

@@ -8,11 +8,13 @@
 //! - its own address, if a load balancer pool exists (service.rs),
 //! - failover for a node whose proxy is not ready (failover.rs),
 //! - which Secrets it may read (secrets.rs),
+//! - the warning on an Ingress without an IngressClass (missing_class.rs),
 //! - the addresses in each Ingress's status (status.rs).
 
 pub(crate) mod daemon;
 mod failover;
 pub(crate) mod hosts;
+mod missing_class;
 mod nodes;
 pub(crate) mod secrets;
 mod service;

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{LoadBalancerIngress, LoadBalancerStatus};
 use serde::Deserialize;
 use xebec_model::networking::family::Family;
 
-use super::{COMPONENT, daemon, is_served, nodes, served_classes, service};
+use super::{COMPONENT, daemon, is_served, missing_class, nodes, served_classes, service};
 use crate::action::{Action, EventType, Outcome};
 use crate::key::{Controller, Key};
 use crate::network::service_lb::{pool, serving_on};
@@ -24,7 +24,7 @@ const HTTP: i32 = 80;
 const HTTPS: i32 = 443;
 /// Maximum number of Ingresses patched per reconcile; the next batch follows immediately.
 const BATCH: usize = 500;
-/// Events expire, so the warning that no node runs the proxy is repeated.
+/// Events expire, so the warnings that no node runs the proxy and that a class is missing are repeated.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// The Ingress status, which the cached info does not include.
@@ -40,6 +40,8 @@ struct IngressStatus {
 }
 
 pub(crate) fn interest(state: &ClusterState, change: &Transition<'_>, keys: &mut BTreeSet<Key>) {
+    let orphaned = missing_class::affected(state, change).into_iter();
+    keys.extend(orphaned.map(|ingress| Key::new(Controller::IngressStatus, ingress.reference.clone())));
     let object = match change.object.resource {
         // A status written by another controller is not reverted, because that controller would write it again.
         Resource::INGRESSES if change.before.and_then(info) != change.after.and_then(info) => change.object.clone(),
@@ -101,7 +103,7 @@ pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef) -> Outcome {
     let mut ingresses = served_ingresses.chain(single).filter(|ingress| !ingress.is_deleting()).peekable();
     let mut outcome = Outcome::default();
     if ingresses.peek().is_none() {
-        return outcome;
+        return state.get(object).and_then(|ingress| report_missing_class(state, ingress)).unwrap_or_default();
     }
     let (proxy, mut patched) = (IngressProxy::of(state), 0);
     outcome.requeue_within(proxy.lacks_nodes.then_some(WARNING_INTERVAL));
@@ -115,6 +117,19 @@ pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef) -> Outcome {
         }
     }
     outcome
+}
+
+/// The warning is not repeated for an Ingress with an address, because some controllers need no IngressClass.
+fn report_missing_class(state: &ClusterState, ingress: &Entry) -> Option<Outcome> {
+    let warning = missing_class::warning(state, ingress).filter(|_| !ingress.is_deleting())?;
+    let mut outcome = Outcome::of(vec![warning]);
+    outcome.requeue_within(published(ingress).is_empty().then_some(WARNING_INTERVAL));
+    Some(outcome)
+}
+
+fn published(ingress: &Entry) -> Vec<LoadBalancerIngress> {
+    let read = ingress.object.decode::<Status>().ok();
+    read.and_then(|read| read.status?.load_balancer?.ingress).unwrap_or_default()
 }
 
 /// The proxy state that all Ingresses share.
@@ -145,8 +160,7 @@ impl<'a> IngressProxy<'a> {
         let desired = if taken.len() < needed_ports.len() { self.points.as_slice() } else { &[] };
         let conflict_events =
             taken.iter().map(|(port, owner)| service_lb::port_taken_event(ingress, port, owner, COMPONENT));
-        let read = ingress.object.decode::<Status>().ok();
-        let current = read.and_then(|read| read.status?.load_balancer?.ingress).unwrap_or_default();
+        let current = published(ingress);
         let warning = self.lacks_nodes.then(|| nodes::no_proxy_node(ingress));
         conflict_events.chain(warning).chain(service_lb::ingress_status_patch(ingress, &current, desired)).collect()
     }

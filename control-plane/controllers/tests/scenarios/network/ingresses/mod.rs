@@ -1,5 +1,6 @@
 //! The controllers around the ingress proxy: its DaemonSet, its permissions and the addresses of Ingresses.
 
+mod missing_class;
 mod protections;
 
 use serde_json::Value;
