@@ -20,6 +20,7 @@ mod access;
 pub(crate) mod backend;
 pub(crate) mod frontend;
 mod metrics;
+pub(crate) mod raw_target;
 pub(crate) mod request;
 mod shares;
 mod status;

@@ -47,7 +47,11 @@ impl OverTcp for TlsStream<TcpStream> {
 /// client, which are sent first.
 pub(super) async fn forward(shared: &Shared, stream: &Stream, from: IpAddr, mut client: impl OverTcp, buffered: &[u8]) {
     let started = Instant::now();
-    let admitted = shared.admission.admit(&stream.route, from, false);
+    let admitted = if stream.route.options.allows(from) {
+        shared.admission.admit(&stream.route, from, false)
+    } else {
+        Err(Rejection::Forbidden)
+    };
     let connected = match &admitted {
         Ok(_) => connect(shared, stream).await,
         Err(rejection) => Err(rejection.clone()),
@@ -79,6 +83,7 @@ pub(super) async fn forward(shared: &Shared, stream: &Stream, from: IpAddr, mut 
 /// Connects to one of the backend's pods. Returns the connection and its in-flight guard.
 async fn connect(shared: &Shared, stream: &Stream) -> Result<(TcpStream, InFlightRequest), Rejection> {
     let backend = stream.backend.as_ref().ok_or(Rejection::NoBackend(StatusCode::INTERNAL_SERVER_ERROR))?;
+    let backend = &shared.resolve(backend, &stream.route).await;
     let (mut tried, mut rejection) = (Vec::new(), Rejection::NoEndpoints);
     while tried.len() < MAX_TRIES
         && let Some(peer) = shared.peers.choose(backend, &tried, rand::random::<u32>() as usize)

@@ -67,6 +67,7 @@ pub(super) struct ServicePortRef {
 enum PortRef {
     Name(String),
     Number(i32),
+    First,
 }
 
 impl fmt::Display for PortRef {
@@ -74,6 +75,7 @@ impl fmt::Display for PortRef {
         match self {
             PortRef::Name(name) => write!(f, "{name:?}"),
             PortRef::Number(number) => write!(f, "{number}"),
+            PortRef::First => f.write_str("at all"),
         }
     }
 }
@@ -86,6 +88,10 @@ impl ServicePortRef {
             None => PortRef::Number(port.number.unwrap_or_default()),
         };
         ServicePortRef { service: Name::new(namespace, &named.name), port, transport: Transport::Tcp, protocol }
+    }
+
+    pub(super) fn first_port(service: Name) -> ServicePortRef {
+        ServicePortRef { service, port: PortRef::First, transport: Transport::Tcp, protocol: None }
     }
 
     /// Returns the reference for a Gateway API route of this kind.
@@ -105,6 +111,7 @@ impl ServicePortRef {
         let port_matches = match &self.port {
             PortRef::Name(name) => port.name == *name,
             PortRef::Number(number) => port.number == *number,
+            PortRef::First => true,
         };
         port_matches && port.transport == self.transport
     }

@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use xebec_gateway::spec::{Cors, HeaderChanges, PathChange, Redirect, RouteFilter};
 
 use super::paths::Matched;
-use super::request_path::escaped;
+use super::request_path::suffix;
 
 /// The combined filters of a rule, including request mirrors.
 #[derive(Clone, Debug, Default)]
@@ -88,16 +88,16 @@ impl Filters {
     }
 
     /// Returns the rewritten path for the pod or the redirect, if any.
-    pub(super) fn path(&self, path: &[u8], matched: Matched<'_>) -> Option<String> {
+    pub(super) fn path(&self, sent: &str, path: &[u8], matched: Matched) -> Option<String> {
         let change = self.path.as_ref()?;
         let new = match matched {
             _ if change.of == "ReplaceFullPath" => change.replace_full_path.clone(),
             Matched::Prefix(length) => {
                 let start = change.replace_prefix_match.trim_end_matches('/');
-                format!("{start}{}", escaped(path.get(length..).unwrap_or_default()))
+                format!("{start}{}", suffix(sent, path, length))
             }
             // Prefix replacement requires a prefix match.
-            Matched::Exact | Matched::Pattern(_) => return None,
+            Matched::Exact | Matched::Pattern => return None,
         };
         Some(if new.starts_with('/') { new } else { format!("/{new}") })
     }
@@ -150,7 +150,7 @@ mod tests {
             };
             let filters = Filters { path: Some(change), ..Filters::default() };
             let length = prefix.trim_end_matches('/').len();
-            let new = filters.path(path.as_bytes(), Matched::Prefix(length));
+            let new = filters.path(path, path.as_bytes(), Matched::Prefix(length));
             assert_eq!(new.as_deref(), Some(expected), "{path}: replacing {prefix} with {replacement}");
         };
         for prefix in ["/foo", "/foo/"] {

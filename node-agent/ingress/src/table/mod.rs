@@ -27,6 +27,7 @@ mod conditions;
 mod destinations;
 mod filters;
 mod gateways;
+mod ingress_path;
 mod ownership;
 mod passwords;
 mod paths;
@@ -37,6 +38,7 @@ mod route;
 mod routes;
 mod settings;
 mod state;
+mod stickiness;
 mod template;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -59,9 +61,9 @@ pub use filters::{CorsPolicy, Filters, HeaderChange, change_headers};
 use gateways::{Gateways, Port};
 use http::HeaderValue;
 use http::request::Parts;
+use http::uri::Authority;
 use passwords::Passwords;
 pub(crate) use passwords::verify as password_fits;
-use paths::Matched;
 pub use problem::Problem;
 pub use request_path::normalize;
 use route::RuleMatch;
@@ -71,12 +73,16 @@ use rustls::sign::CertifiedKey;
 use settings::Settings;
 pub use state::{IngressState, Name, WatchedKind};
 pub use template::RequestUrl;
+pub(crate) use template::Variables;
 pub(crate) use trusted_proxies::TrustedProxies;
 use xebec_gateway::ports;
 use xebec_gateway::protocol::PortProtocol;
 use xebec_model::certificates::acme;
 
 pub use crate::compat::deprecated_table_aliases::*;
+
+/// The host of a request that names none, as in ingress-nginx.
+pub(crate) const UNNAMED_HOST: &str = "_";
 
 /// An immutable snapshot of the routing configuration.
 #[derive(Debug, Default)]
@@ -194,6 +200,10 @@ pub struct Stream {
 impl Table {
     /// Routes a connection by its TLS server name. `host` is empty if there is none.
     pub fn route_connection(&self, entry_point: EntryPoint, host: &str, random: Random<'_>) -> ConnectionRoute {
+        if let Some(route) = self.routes.passthrough(host).filter(|_| entry_point == EntryPoint::Https) {
+            let backend = route.backends().next().and_then(|index| self.backends.get(index?).cloned());
+            return ConnectionRoute::Stream(Stream { route: route.clone(), backend, ends_tls: false });
+        }
         let is_usable = |secret: &Name| self.certificates.has(secret);
         let Some(port) = self.port(entry_point) else { return ConnectionRoute::Nowhere };
         let ingress_match = if entry_point == EntryPoint::Https { self.certificates.find(host) } else { None };
@@ -223,16 +233,35 @@ impl Table {
 
     /// Routes a request. `random` chooses among weighted backends.
     pub fn find(&self, query: &RouteQuery<'_>, random: Random<'_>) -> Option<ResolvedRoute> {
+        let authority = query.host.parse().unwrap_or(Authority::from_static(UNNAMED_HOST));
+        let url =
+            RequestUrl { is_secure: query.entry_point.is_secure(), authority: &authority, uri: &query.request.uri };
+        self.find_with(query, Variables { request: Some(query.request), ..url.into() }, random)
+    }
+
+    /// Like [`Table::find`], with the values for a rewritten path.
+    pub(crate) fn find_with(
+        &self,
+        query: &RouteQuery<'_>,
+        variables: Variables<'_>,
+        random: Random<'_>,
+    ) -> Option<ResolvedRoute> {
         let is_usable = |secret: &Name| self.certificates.has(secret);
         let gateway_match = self.port(query.entry_point).and_then(|port| self.gateways.find(&port, query, is_usable));
         let is_shared = !matches!(query.entry_point, EntryPoint::Own { .. });
         let ingress_match = if is_shared { self.routes.find(query.host, query.path) } else { None };
         // `max_by_key` returns the last maximum, so the Ingress wins a tie.
         let hit = gateway_match.into_iter().chain(ingress_match).max_by_key(|hit| hit.specificity)?;
-        Some(self.resolve(&hit, query, random))
+        Some(self.resolve(&hit, query, variables, random))
     }
 
-    fn resolve(&self, hit: &RuleMatch<'_>, query: &RouteQuery<'_>, random: Random<'_>) -> ResolvedRoute {
+    fn resolve(
+        &self,
+        hit: &RuleMatch<'_>,
+        query: &RouteQuery<'_>,
+        variables: Variables<'_>,
+        random: Random<'_>,
+    ) -> ResolvedRoute {
         let (route, path) = (hit.route, query.path);
         let backend = |number: usize| match route.owner.kind {
             OwnerKind::Ingress => self.backends.get(number).cloned(),
@@ -243,10 +272,9 @@ impl Table {
         let filters = share.map_or(&route.filters, |share| &share.filters).clone();
         let mirrors = filters.iter().flat_map(|filters| &filters.mirrors);
         let mirrors = mirrors.filter(|mirror| random(mirror.denominator) < mirror.numerator);
-        let path = match (&route.rewrite, hit.matched) {
-            (Some(rewrite), Matched::Pattern(regex)) => Some(rewrite.apply(regex.captures(path).as_ref())),
-            (Some(rewrite), _) => Some(rewrite.apply(None)),
-            (None, matched) => filters.as_ref().and_then(|filters| filters.path(path, matched)),
+        let path = match &route.rewrite {
+            Some(rewrite) => rewrite.path(Variables { route: Some(route), ..variables }),
+            None => filters.as_ref().and_then(|filters| filters.path(query.request.uri.path(), path, hit.matched)),
         };
         ResolvedRoute {
             route: route.clone(),
@@ -271,6 +299,11 @@ impl Table {
             _ => has_affinity_to(canary_backend) || canary.options.canary.selects(request, random),
         };
         use_canary.then(|| canary_backend.clone())
+    }
+
+    /// Returns the backend named by `default-backend`, if it has pods. The route must come from this table.
+    pub(crate) fn default_backend(&self, route: &Route) -> Option<Arc<Backend>> {
+        self.backends.get(route.ingress_path.default_backend?).filter(|backend| backend.has_targets()).cloned()
     }
 
     /// Returns the certificate for a host. Without a host name, returns one that applies to all hosts.

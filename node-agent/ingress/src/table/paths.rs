@@ -47,11 +47,11 @@ pub(super) enum PathRule {
 
 /// How a path matched its rule.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Matched<'a> {
+pub(super) enum Matched {
     Exact,
     /// The length of the matched prefix in bytes.
     Prefix(usize),
-    Pattern(&'a Regex),
+    Pattern,
 }
 
 impl PathRule {
@@ -187,8 +187,16 @@ impl<R> Paths<R> {
         shadowed
     }
 
+    pub(super) fn rules(&self) -> impl Iterator<Item = &R> {
+        self.exact
+            .values()
+            .chain(self.prefixes.values())
+            .chain(self.patterns.iter().map(|pattern| &pattern.rules))
+            .flatten()
+    }
+
     /// Returns the first rule that matches the path and satisfies `predicate`.
-    pub(super) fn find(&self, path: &[u8], predicate: impl Fn(&R) -> bool) -> Option<(&R, Matched<'_>)> {
+    pub(super) fn find(&self, path: &[u8], predicate: impl Fn(&R) -> bool) -> Option<(&R, Matched)> {
         if let Some(rule) = self.exact.get(path).and_then(|rules| first(rules, &predicate)) {
             return Some((rule, Matched::Exact));
         }
@@ -197,8 +205,7 @@ impl<R> Paths<R> {
         self.prefixes(path).chain([(0, &[][..])]).find_map(|(length, rules)| {
             let longer = std::iter::from_fn(|| patterns.next_if(|pattern| pattern.text.len() > length));
             let mut matching = longer.filter(|pattern| pattern.regex.is_match(path));
-            let found = matching
-                .find_map(|pattern| Some((first(&pattern.rules, &predicate)?, Matched::Pattern(&pattern.regex))));
+            let found = matching.find_map(|pattern| Some((first(&pattern.rules, &predicate)?, Matched::Pattern)));
             found.or_else(|| Some((first(rules, &predicate)?, Matched::Prefix(length))))
         })
     }
@@ -210,7 +217,7 @@ impl<R> Paths<R> {
         path: &[u8],
         length: usize,
         predicate: impl Fn(&R) -> bool,
-    ) -> Option<(&R, Matched<'_>)> {
+    ) -> Option<(&R, Matched)> {
         let mut lengths = self.prefix_lengths.range(..path.len()).rev().take_while(|end| **end > length);
         lengths.find_map(|end| Some((first(self.prefixes.get(&path[..*end])?, &predicate)?, Matched::Prefix(*end))))
     }

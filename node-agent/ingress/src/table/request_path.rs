@@ -53,11 +53,38 @@ fn digit(letter: u8) -> Option<u8> {
 
 /// Percent-encodes a path for use in a request.
 pub(super) fn escaped(path: &[u8]) -> String {
+    escaped_except(path, b"/-._~!$&'()*+,;=:@[]")
+}
+
+/// Percent-encodes a decoded value for use in a query, as nginx does.
+pub(super) fn escaped_for_query(value: &[u8]) -> String {
+    escaped_except(value, b"/-._~!$'()*,=:@[]")
+}
+
+/// Returns what follows the first `length` bytes of a normalized path, as the client spelled it in `sent`. If that
+/// spelling could lead out of the prefix, returns the normalized one.
+pub(super) fn suffix(sent: &str, normalized: &[u8], length: usize) -> String {
+    let (prefix, rest) = normalized.split_at(length.min(normalized.len()));
+    let mut sent_rest = sent;
+    for _ in prefix.iter().filter(|byte| **byte == b'/') {
+        sent_rest = sent_rest.trim_start_matches('/').trim_start_matches(|letter: char| letter != '/');
+    }
+    let decoded = unescaped(sent_rest.as_bytes()).unwrap_or_default();
+    let has_parent_segment = decoded.split(|byte| *byte == b'/').any(|segment| segment == b"..");
+    if !has_parent_segment && normalize(sent_rest).as_deref() == Some(rest) {
+        sent_rest.to_owned()
+    } else {
+        escaped(rest)
+    }
+}
+
+/// Percent-encodes all bytes but letters, digits and `kept`.
+pub(super) fn escaped_except(path: &[u8], kept: &[u8]) -> String {
     let mut text = String::with_capacity(path.len());
     for byte in path {
         match byte {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' => text.push(char::from(*byte)),
-            byte if b"/-._~!$&'()*+,;=:@".contains(byte) => text.push(char::from(*byte)),
+            byte if kept.contains(byte) => text.push(char::from(*byte)),
             byte => text.push_str(&format!("%{byte:02X}")),
         }
     }

@@ -1,35 +1,29 @@
-//! The `rewrite-target` annotation, which replaces the request path sent to the pod.
-
-use regex::bytes::Captures;
+//! The `rewrite-target` annotation, which replaces the path and query sent to the pod, or redirects to a URL.
 
 use super::request_path::escaped;
+use super::template::{Template, Variables};
 
-/// A replacement path, with references to the capture groups of the matched pattern, such as `/$2`.
+/// A replacement target, with references to the capture groups of the matched pattern, such as `/$2`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Rewrite {
     text: String,
-    pieces: Vec<Piece>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
-    Text(String),
-    Group(usize),
+    /// The part before the query.
+    base: Template,
+    is_url: bool,
+    /// Empty, or starts with the question mark.
+    query: Template,
 }
 
 impl Rewrite {
-    /// Parses the annotation value. Returns `None` if it is not a path or uses an nginx variable.
+    /// Parses the annotation value. Returns `None` if it is neither a path nor a URL, or has an unsupported variable.
     pub(super) fn parse(text: &str) -> Option<Rewrite> {
-        if !text.starts_with(['/', '$']) || text.contains(['?', '#']) {
-            return None;
-        }
-        let mut parts = text.split('$');
-        let mut pieces = vec![Piece::Text(parts.next()?.to_owned())];
-        for part in parts {
-            let group = part.chars().next()?.to_digit(10)?;
-            pieces.extend([Piece::Group(usize::try_from(group).ok()?), Piece::Text(part[1..].to_owned())]);
-        }
-        Some(Rewrite { text: text.to_owned(), pieces })
+        let is_url = Template::parse_url(text).is_some();
+        let target = text.strip_suffix('?').unwrap_or(text);
+        let (base, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+        let is_path = text.starts_with(['/', '$']) && !query.contains([' ', '"', '#', '<', '>']);
+        let rewrite =
+            Rewrite { text: text.to_owned(), base: Template::parse(base)?, is_url, query: Template::parse(query)? };
+        (is_url || is_path).then_some(rewrite)
     }
 
     /// Whether the target equals the rule's path. Such a rewrite has no effect, as in ingress-nginx.
@@ -37,48 +31,35 @@ impl Rewrite {
         self.text == path
     }
 
-    /// Returns the rewritten path. Unmatched groups expand to the empty string.
-    pub(super) fn apply(&self, groups: Option<&Captures<'_>>) -> String {
-        let mut path: Vec<u8> = Vec::new();
-        for piece in &self.pieces {
-            match piece {
-                Piece::Text(text) => path.extend_from_slice(text.as_bytes()),
-                Piece::Group(number) => {
-                    let group = groups.and_then(|groups| groups.get(*number));
-                    path.extend_from_slice(group.map(|group| group.as_bytes()).unwrap_or_default());
-                }
-            }
+    /// Returns the location to redirect to, if the target is a URL.
+    pub(super) fn location(&self, variables: Variables<'_>) -> Option<String> {
+        self.is_url.then(|| self.base.fill(variables) + &self.query(variables))
+    }
+
+    /// Returns the rewritten path, unless the target is a URL. Unmatched groups expand to the empty string.
+    pub(super) fn path(&self, variables: Variables<'_>) -> Option<String> {
+        let path = (!self.is_url).then(|| escaped(&self.base.fill_unescaped(variables)))?;
+        Some(if path.starts_with('/') { path } else { format!("/{path}") })
+    }
+
+    /// Returns the new query with its question mark. The client's query follows it, unless the target ends with `?`.
+    pub(super) fn query(&self, variables: Variables<'_>) -> String {
+        let query = self.query.fill(variables);
+        match variables.url.uri.query().filter(|sent| !sent.is_empty() && !self.text.ends_with('?')) {
+            Some(sent) if query.is_empty() => format!("?{sent}"),
+            Some(sent) => format!("{query}&{sent}"),
+            None => query,
         }
-        if !path.starts_with(b"/") {
-            path.insert(0, b'/');
-        }
-        escaped(&path)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use regex::bytes::Regex;
-
     use super::*;
 
     #[test]
-    fn capture_groups_are_substituted() {
-        let pattern = Regex::new("^/shop(/|$)(.*)").unwrap();
-        let check = |target: &str, path: &[u8], expected: &str| {
-            let rewrite = Rewrite::parse(target).expect(target);
-            assert_eq!(rewrite.apply(pattern.captures(path).as_ref()), expected, "{target}");
-        };
-        check("/$2", b"/shop/a b", "/a%20b");
-        check("/$2", b"/shop", "/");
-        check("$1x$2/$9", b"/shop/a", "/xa/");
-        check("$2", b"/shop/a", "/a");
-        check("/", b"/shop/a", "/");
-    }
-
-    #[test]
-    fn targets_that_are_not_paths_are_rejected() {
-        for text in ["", "a", "https://a.example/", "/a?b=$1", "/$host", "/$"] {
+    fn targets_that_are_neither_paths_nor_urls_are_rejected() {
+        for text in ["", "a", "ftp://a.example/", "/a?b=$1 last", "/$geoip_city", "/$"] {
             assert_eq!(Rewrite::parse(text), None, "{text}");
         }
     }

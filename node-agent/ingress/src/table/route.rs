@@ -9,6 +9,7 @@ use xebec_gateway::host::Specificity;
 
 use super::annotations::Options;
 use super::filters::Filters;
+use super::ingress_path::IngressPath;
 use super::paths::Matched;
 use super::rewrite::Rewrite;
 use super::state::Name;
@@ -72,14 +73,7 @@ pub struct Route {
     pub(super) weighted_backends: Vec<WeightedBackend>,
     /// The canary of an Ingress.
     pub(super) canary: Option<Canary>,
-    pub(super) ingress_path: IngressPath,
-}
-
-/// The properties of a rule that only Ingresses have.
-#[derive(Debug, Default)]
-pub(super) struct IngressPath {
-    /// Whether the path is matched as an nginx location, so that `/a` also matches `/ab`.
-    pub(super) is_string_prefix: bool,
+    pub(crate) ingress_path: IngressPath,
 }
 
 /// A backend that gets some of a rule's requests instead of the primary backend.
@@ -128,7 +122,7 @@ pub(super) struct WeightedBackend {
 #[derive(Debug)]
 pub(super) struct RuleMatch<'a> {
     pub(super) route: &'a Arc<Route>,
-    pub(super) matched: Matched<'a>,
+    pub(super) matched: Matched,
     /// Specificity of the host match; larger is more specific. `None` for a default backend.
     pub(super) specificity: Option<Specificity>,
 }

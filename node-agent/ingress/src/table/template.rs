@@ -1,7 +1,17 @@
 //! Annotation values with nginx variables that refer to the request, such as `https://new.example$request_uri`.
 
-use http::Uri;
+use std::net::IpAddr;
+
+use http::request::Parts;
 use http::uri::Authority;
+use http::{HeaderName, Uri};
+
+use super::annotations::cookie;
+use super::request_path::{escaped, escaped_except, escaped_for_query, normalize};
+use super::route::Route;
+
+/// Limits how much larger than a request an expanded value can be.
+const MAX_VARIABLES: usize = 64;
 
 /// A parsed string with variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +23,7 @@ enum Piece {
     Variable(Variable),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Variable {
     Scheme,
     /// The host without a port.
@@ -26,6 +36,17 @@ enum Variable {
     Query,
     /// A question mark, if there is a query.
     QuestionMark,
+    /// A capture group of the rule's path.
+    Group(usize),
+    Method,
+    ClientAddress,
+    Header(HeaderName),
+    Cookie(String),
+    Parameter(String),
+    Namespace,
+    IngressName,
+    ServiceName,
+    ServicePort,
 }
 
 /// The URL of a request.
@@ -39,6 +60,21 @@ pub struct RequestUrl<'a> {
     pub uri: &'a Uri,
 }
 
+/// What variables refer to. A variable whose source is missing is empty.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Variables<'a> {
+    pub(crate) url: RequestUrl<'a>,
+    pub(crate) request: Option<&'a Parts>,
+    pub(crate) client: Option<IpAddr>,
+    pub(crate) route: Option<&'a Route>,
+}
+
+impl<'a> From<RequestUrl<'a>> for Variables<'a> {
+    fn from(url: RequestUrl<'a>) -> Variables<'a> {
+        Variables { url, request: None, client: None, route: None }
+    }
+}
+
 impl Variable {
     fn read(name: &str) -> Option<Variable> {
         Some(match name {
@@ -47,26 +83,61 @@ impl Variable {
             "http_host" | "best_http_host" => Variable::HttpHost,
             "request_uri" => Variable::RequestUri,
             "escaped_request_uri" => Variable::EscapedRequestUri,
-            "uri" => Variable::Path,
+            "uri" | "document_uri" => Variable::Path,
             "args" | "query_string" => Variable::Query,
             "is_args" => Variable::QuestionMark,
-            _ => return None,
+            "request_method" => Variable::Method,
+            "remote_addr" | "binary_remote_addr" => Variable::ClientAddress,
+            "namespace" => Variable::Namespace,
+            "ingress_name" => Variable::IngressName,
+            "service_name" => Variable::ServiceName,
+            "service_port" => Variable::ServicePort,
+            _ => match name.split_once('_') {
+                Some(("http", header)) => Variable::Header(header.replace('_', "-").parse().ok()?),
+                Some(("cookie", cookie)) => Variable::Cookie(cookie.to_owned()),
+                Some(("arg", parameter)) => Variable::Parameter(parameter.to_owned()),
+                _ => Variable::Group(name.parse().ok()?),
+            },
         })
     }
 
-    fn value(self, requested: RequestUrl<'_>) -> String {
-        let uri = requested.uri;
-        let request_uri = || uri.path_and_query().map_or("/", |rest| rest.as_str());
-        match self {
-            Variable::Scheme => requested.scheme().to_owned(),
-            Variable::Host => requested.authority.host().to_ascii_lowercase(),
-            Variable::HttpHost => requested.authority.to_string(),
-            Variable::RequestUri => request_uri().to_owned(),
-            Variable::EscapedRequestUri => escape_query_value(request_uri()),
-            Variable::Path => uri.path().to_owned(),
-            Variable::Query => uri.query().unwrap_or_default().to_owned(),
-            Variable::QuestionMark => uri.query().map(|_| "?".to_owned()).unwrap_or_default(),
-        }
+    fn value(&self, variables: Variables<'_>) -> Option<Vec<u8>> {
+        let Variables { url, request, client, route } = variables;
+        let query = url.uri.query().filter(|query| !query.is_empty());
+        Some(match self {
+            Variable::Scheme => url.scheme().into(),
+            Variable::Host => url.authority.host().to_ascii_lowercase().into(),
+            Variable::HttpHost => url.authority.as_str().into(),
+            Variable::RequestUri => url.target().into(),
+            Variable::EscapedRequestUri => escape_query_value(url.target()).into(),
+            Variable::Path => normalize(url.uri.path())?,
+            Variable::Query => query?.into(),
+            Variable::QuestionMark => query.map(|_| "?")?.into(),
+            Variable::Group(number) => {
+                let path = normalize(url.uri.path())?;
+                route?.ingress_path.pattern.as_ref()?.captures(&path)?.get(*number)?.as_bytes().into()
+            }
+            Variable::Method => request?.method.as_str().into(),
+            Variable::ClientAddress => client?.to_string().into(),
+            Variable::Header(name) => request?.headers.get(name)?.as_bytes().into(),
+            Variable::Cookie(name) => cookie(request?, name)?.into(),
+            Variable::Parameter(name) => {
+                let mut pairs = query?.split('&').filter_map(|pair| pair.split_once('='));
+                pairs.find(|(key, _)| key.eq_ignore_ascii_case(name))?.1.into()
+            }
+            Variable::Namespace => route?.owner.name.namespace.as_str().into(),
+            Variable::IngressName => route?.owner.name.name.as_str().into(),
+            Variable::ServiceName => route?.ingress_path.service_name.as_str().into(),
+            Variable::ServicePort => route?.ingress_path.service_port.as_str().into(),
+        })
+    }
+
+    /// Whether the value may hold any byte. Other values are already fit for a URL.
+    fn needs_escaping(&self) -> bool {
+        matches!(
+            self,
+            Variable::Path | Variable::Group(_) | Variable::Method | Variable::Header(_) | Variable::Cookie(_)
+        )
     }
 }
 
@@ -77,7 +148,16 @@ impl RequestUrl<'_> {
 
     /// Returns the whole URL, escaped for use as a query parameter value.
     pub(super) fn escaped(self) -> String {
-        format!("{}://{}{}", self.scheme(), self.authority, Variable::EscapedRequestUri.value(self))
+        format!("{}://{}{}", self.scheme(), self.authority, escape_query_value(self.target()))
+    }
+
+    /// Adds the scheme and host to a location that is only a path, so that a leading `//` cannot name another host.
+    pub(super) fn absolute(self, location: String) -> String {
+        if location.starts_with('/') { format!("{}://{}{location}", self.scheme(), self.authority) } else { location }
+    }
+
+    fn target(&self) -> &str {
+        self.uri.path_and_query().map_or("/", |rest| rest.as_str())
     }
 }
 
@@ -90,11 +170,12 @@ impl Template {
             let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
             let (name, rest) = match part.strip_prefix('{') {
                 Some(part) => part.split_once('}')?,
+                None if part.starts_with(|first: char| first.is_ascii_digit()) => part.split_at(1),
                 None => part.split_at(part.find(|letter: char| !is_letter(letter)).unwrap_or(part.len())),
             };
             pieces.extend([Piece::Variable(Variable::read(name)?), Piece::Text(rest.to_owned())]);
         }
-        Some(Template(pieces))
+        (text.matches('$').count() <= MAX_VARIABLES).then_some(Template(pieces))
     }
 
     /// Like `parse`, for an absolute URL. The scheme is required.
@@ -103,26 +184,45 @@ impl Template {
         Template::parse(text).filter(|_| is_url)
     }
 
-    /// Expands the variables for a request.
-    pub(super) fn fill(&self, requested: RequestUrl<'_>) -> String {
-        let fill = |piece: &Piece| match piece {
-            Piece::Text(text) => text.clone(),
-            Piece::Variable(variable) => variable.value(requested),
-        };
-        self.0.iter().map(fill).collect()
+    /// Like `parse`, for the target of a redirect: an absolute URL, or a path on the same host.
+    pub(super) fn parse_location(text: &str) -> Option<Template> {
+        if text.starts_with('/') { Template::parse(text) } else { Template::parse_url(text) }
+    }
+
+    /// Expands the variables for a request, escaping their values for their position in a URL.
+    pub(super) fn fill<'a>(&self, variables: impl Into<Variables<'a>>) -> String {
+        let variables = variables.into();
+        let mut url = String::new();
+        for piece in &self.0 {
+            let value = piece.value(variables);
+            match piece {
+                Piece::Variable(variable) if variable.needs_escaping() && url.contains('?') => {
+                    url += &escaped_for_query(&value)
+                }
+                Piece::Variable(variable) if variable.needs_escaping() => url += &escaped(&value),
+                _ => url += &String::from_utf8_lossy(&value),
+            }
+        }
+        url
+    }
+
+    pub(super) fn fill_unescaped(&self, variables: Variables<'_>) -> Vec<u8> {
+        self.0.iter().flat_map(|piece| piece.value(variables)).collect()
+    }
+}
+
+impl Piece {
+    fn value(&self, variables: Variables<'_>) -> Vec<u8> {
+        match self {
+            Piece::Text(text) => text.as_str().into(),
+            Piece::Variable(variable) => variable.value(variables).unwrap_or_default(),
+        }
     }
 }
 
 /// Percent-encodes text for use as a query parameter value.
 fn escape_query_value(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => escaped.push(char::from(byte)),
-            byte => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
+    escaped_except(text.as_bytes(), b"-._~")
 }
 
 #[cfg(test)]
@@ -144,7 +244,7 @@ mod tests {
 
     #[test]
     fn unknown_variables_and_invalid_urls_are_rejected() {
-        for text in ["$remote_addr", "$", "${host", "a$-"] {
+        for text in ["$geoip_city", "$", "${host", "a$-"] {
             assert_eq!(Template::parse(text), None, "{text}");
         }
         for text in ["/path", "b.example", "ftp://b.example", "javascript:alert(1)"] {

@@ -21,6 +21,8 @@ use tokio_rustls::client::TlsStream;
 use xebec_proto::tls::provider;
 use xebec_proto::verifier::{TrustAny, policy_verifier};
 
+use crate::proxy::frontend::listener::MAX_HEADERS;
+use crate::proxy::raw_target::outgoing::RestoringStream;
 use crate::proxy::request::upload::Upload;
 use crate::table::Protocol;
 
@@ -126,7 +128,9 @@ async fn handshake_tls(
 }
 
 async fn handshake_http1(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Sender> {
-    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let mut builder = http1::Builder::new();
+    builder.preserve_header_case(true).max_headers(MAX_HEADERS);
+    let (sender, connection) = builder.handshake(TokioIo::new(RestoringStream::new(stream))).await?;
     tokio::spawn(async move {
         if let Err(error) = connection.with_upgrades().await {
             tracing::debug!(%error, "connection to a pod failed");

@@ -26,6 +26,7 @@ use super::hello::Hello;
 use super::proxy_protocol;
 use super::tls::TlsConfigs;
 use crate::proxy::Shared;
+use crate::proxy::raw_target::incoming::EncodingStream;
 use crate::proxy::request::download::Download;
 use crate::proxy::request::exchange::Exchange;
 use crate::proxy::stream;
@@ -44,6 +45,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(20);
 const MAX_STREAMS: u32 = 128;
 /// Maximum total size of a request's header names and values. With HPACK, one byte can expand to kilobytes.
 const MAX_HEADER_BYTES: u32 = 64 * 1024;
+/// Maximum number of headers in an HTTP/1 request or response.
+pub(in crate::proxy) const MAX_HEADERS: usize = 1000;
 /// Maximum number of streams that a client may open and reset before the proxy accepts them. Beyond that the connection
 /// is closed.
 const MAX_PENDING_RESETS: usize = 20;
@@ -192,7 +195,7 @@ impl Connection {
             ))
         });
         let builder = http();
-        let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
+        let serving = builder.serve_connection_with_upgrades(TokioIo::new(EncodingStream::new(stream)), service);
         let mut serving = std::pin::pin!(serving);
         // `FuturesUnordered` polls the future only when it is woken, rather than at every step of every request.
         let mut close_signal = FuturesUnordered::from_iter([should_close(&slot, &closing)]);
@@ -236,6 +239,7 @@ async fn should_close(slot: &Slot, closing: &CancellationToken) {
 fn http() -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT).max_buf_size(MAX_HEADER_BYTES as usize);
+    builder.http1().preserve_header_case(true).max_headers(MAX_HEADERS);
     builder
         .http2()
         .timer(TokioTimer::new())

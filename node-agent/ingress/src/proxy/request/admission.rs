@@ -56,13 +56,17 @@ impl Admission {
         client: IpAddr,
         is_multiplexed: bool,
     ) -> Result<Admitted, Rejection> {
-        let mut admitted = [self.apply_rate_limits(route, client, Instant::now())?, None, None];
-        if !is_multiplexed {
-            admitted[1] =
-                Some(self.clients.take_up_to(client_key(client), self.client_limit).ok_or(Rejection::Overloaded)?);
-            admitted[2] = Some(self.namespaces.take(&route.owner.name.namespace).ok_or(Rejection::Overloaded)?);
-        }
+        let limited = self.apply_rate_limits(route, client, Instant::now())?;
+        let mut admitted = if is_multiplexed { Admitted::default() } else { self.take_shares(route, client)? };
+        admitted[0] = limited;
         Ok(admitted)
+    }
+
+    /// Admits a request regardless of the rate limits of its Ingress.
+    pub(super) fn take_shares(&self, route: &Route, client: IpAddr) -> Result<Admitted, Rejection> {
+        let of_client = self.clients.take_up_to(client_key(client), self.client_limit).ok_or(Rejection::Overloaded)?;
+        let of_namespace = self.namespaces.take(&route.owner.name.namespace).ok_or(Rejection::Overloaded)?;
+        Ok([None, Some(of_client), Some(of_namespace)])
     }
 
     fn apply_rate_limits(&self, route: &Route, client: IpAddr, now: Instant) -> Result<Option<Permit>, Rejection> {

@@ -18,11 +18,10 @@ use tokio::time::timeout;
 
 use super::headers;
 use super::rejection::Rejection;
-use super::target::RequestTarget;
 use super::upload::Upload;
 use crate::proxy::Shared;
 use crate::proxy::frontend::client::Client;
-use crate::table::{Options, Protocol, RequestUrl, Route, password_fits};
+use crate::table::{Options, Protocol, Route, Variables, password_fits};
 
 /// The number of concurrent password checks. Each may occupy a core for seconds.
 const MAX_CONCURRENT_CHECKS: usize = 2;
@@ -129,7 +128,7 @@ impl AuthHeaders {
 pub(in crate::proxy) struct Authentication<'a> {
     pub(in crate::proxy) shared: &'a Shared,
     pub(in crate::proxy) client: Client,
-    pub(in crate::proxy) target: &'a RequestTarget,
+    pub(in crate::proxy) variables: Variables<'a>,
     pub(in crate::proxy) parts: &'a Parts,
 }
 
@@ -141,7 +140,7 @@ impl Authentication<'_> {
             Box::pin(self.check_basic_auth(route)).await?;
             auth_headers.for_pod.push((AUTHORIZATION, None));
         }
-        let Some(url) = route.options.external_auth.url(self.requested()) else { return Ok(auth_headers) };
+        let Some(url) = route.options.external_auth.url_with(self.variables) else { return Ok(auth_headers) };
         let response = Box::pin(self.call_auth_service(&url, route)).await?;
         self.decide(&response, &route.options, auth_headers)
     }
@@ -181,7 +180,7 @@ impl Authentication<'_> {
 
     /// Builds the subrequest: the original request without its body, plus headers that describe it.
     fn auth_request(&self, url: &Uri, options: &Options) -> Result<Request<Upload>, Rejection> {
-        let (auth, requested) = (&options.external_auth, self.requested());
+        let (auth, requested) = (&options.external_auth, self.variables.url);
         let mut headers = self.parts.headers.clone();
         let authority = url.authority().ok_or(Rejection::AuthFailed)?;
         headers::prepare_request(&mut headers, self.client, authority, false);
@@ -192,7 +191,7 @@ impl Authentication<'_> {
         let mut extra_headers = vec![
             ("x-original-url", format!("{}://{}{path_and_query}", requested.scheme(), requested.authority)),
             ("x-original-method", self.parts.method.to_string()),
-            ("x-auth-request-redirect", auth.redirect(requested)),
+            ("x-auth-request-redirect", auth.redirect_with(self.variables)),
             ("x-sent-from", "nginx-ingress-controller".to_owned()),
         ];
         if auth.method.is_some() {
@@ -239,18 +238,15 @@ impl Authentication<'_> {
                 auth_headers.cookies.extend(response.headers().get_all(SET_COOKIE).iter().cloned());
                 Ok(auth_headers)
             }
-            StatusCode::UNAUTHORIZED => Err(match auth.signin(self.requested()) {
-                Some(location) => Rejection::Redirect(StatusCode::FOUND, location),
+            StatusCode::UNAUTHORIZED => Err(match auth.signin_with(self.variables) {
+                Some(location) => {
+                    Rejection::SignIn(location, response.headers().get_all(SET_COOKIE).iter().cloned().collect())
+                }
                 None => Rejection::Unauthorized(response.headers().get(WWW_AUTHENTICATE).cloned()),
             }),
             StatusCode::FORBIDDEN => Err(Rejection::Denied),
             _ => Err(Rejection::AuthFailed),
         }
-    }
-
-    fn requested(&self) -> RequestUrl<'_> {
-        let (is_secure, authority) = (self.client.is_secure, &self.target.authority);
-        RequestUrl { is_secure, authority, uri: &self.parts.uri }
     }
 }
 

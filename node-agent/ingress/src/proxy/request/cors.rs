@@ -18,22 +18,41 @@ const DEFAULT_MAX_AGE: u32 = 5;
 
 /// Returns the response to a preflight request, or `None` if the request is not a preflight.
 pub(super) fn preflight(policy: &CorsPolicy, request: &Parts) -> Option<Response<Download>> {
-    let method = request.headers.get(ACCESS_CONTROL_REQUEST_METHOD).filter(|_| request.method == Method::OPTIONS)?;
-    let origin = request.headers.get(ORIGIN)?;
+    let origin = request.headers.get(ORIGIN).filter(|_| request.method == Method::OPTIONS)?;
+    let method = request.headers.get(ACCESS_CONTROL_REQUEST_METHOD);
+    if method.is_none() && !(is_from_annotations(policy) && allows(policy, origin)) {
+        return None;
+    }
     let mut response = Response::new(Download::text(String::new()));
     *response.status_mut() = StatusCode::NO_CONTENT;
     if allows(policy, origin) {
-        let cors = &policy.cors;
-        let headers = request.headers.get(ACCESS_CONTROL_REQUEST_HEADERS);
-        let age = if cors.max_age == 0 { DEFAULT_MAX_AGE } else { cors.max_age };
-        let cors_headers = [
-            (ACCESS_CONTROL_ALLOW_METHODS, header_list(&cors.allow_methods, Some(method))),
-            (ACCESS_CONTROL_ALLOW_HEADERS, header_list(&cors.allow_headers, headers)),
-            (ACCESS_CONTROL_MAX_AGE, Some(age.into())),
-        ];
-        response.headers_mut().extend(cors_headers.into_iter().filter_map(|(name, value)| Some((name, value?))));
+        set_permissions(policy, method, request.headers.get(ACCESS_CONTROL_REQUEST_HEADERS), response.headers_mut());
     }
     Some(response)
+}
+
+/// Whether the policy follows ingress-nginx, which sends its headers more freely than the Gateway API specifies.
+fn is_from_annotations(policy: &CorsPolicy) -> bool {
+    policy.is_by_label
+}
+
+/// Sets the allowed methods and headers. A wildcard allows those that the client requested.
+fn set_permissions(
+    policy: &CorsPolicy,
+    method: Option<&HeaderValue>,
+    headers: Option<&HeaderValue>,
+    response: &mut HeaderMap,
+) {
+    let cors = &policy.cors;
+    let age = if cors.max_age == 0 && !is_from_annotations(policy) { DEFAULT_MAX_AGE } else { cors.max_age };
+    let cors_headers = [
+        (ACCESS_CONTROL_ALLOW_METHODS, header_list(&cors.allow_methods, method)),
+        (ACCESS_CONTROL_ALLOW_HEADERS, header_list(&cors.allow_headers, headers)),
+        (ACCESS_CONTROL_MAX_AGE, Some(age.into())),
+    ];
+    for (name, value) in cors_headers.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+        response.insert(name, value);
+    }
 }
 
 /// Sets the CORS headers of a response for the request's origin, overriding those from the pod.
@@ -42,9 +61,14 @@ pub(super) fn set_response_headers(policy: &CorsPolicy, origin: Option<&HeaderVa
         headers.remove(name);
     }
     headers.append(VARY, HeaderValue::from_static("Origin"));
-    let Some(origin) = origin.filter(|origin| allows(policy, origin)) else { return };
     let cors = &policy.cors;
-    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+    let is_public = is_from_annotations(policy) && cors.allow_origins.iter().any(|allowed| allowed == WILDCARD);
+    let any_origin = is_public.then(|| HeaderValue::from_static(WILDCARD));
+    let Some(origin) = any_origin.or_else(|| origin.filter(|origin| allows(policy, origin)).cloned()) else { return };
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    if is_from_annotations(policy) {
+        set_permissions(policy, None, None, headers);
+    }
     // With credentials, a browser treats `*` as a literal header name.
     let wildcard = (!cors.allow_credentials).then(|| HeaderValue::from_static(WILDCARD));
     if let Some(exposed) = header_list(&cors.expose_headers, wildcard.as_ref()) {
@@ -64,16 +88,18 @@ fn header_list(names: &[String], wildcard_value: Option<&HeaderValue>) -> Option
 }
 
 fn allows(policy: &CorsPolicy, origin: &HeaderValue) -> bool {
-    let Ok(origin) = origin.to_str() else { return false };
+    let Ok(origin) = origin.to_str().map(str::to_ascii_lowercase) else { return false };
     let host_matches = |allowed: &str, host: &str| match allowed.strip_prefix("*.").filter(|_| policy.is_by_label) {
         Some(parent) => host.split_once('.').is_some_and(|(_, rest)| rest == parent),
         None => host::matches(allowed, host),
     };
     let origin_matches = |allowed: &str| {
-        let parts = parts(allowed).zip(parts(origin));
-        parts.is_some_and(|(allowed, actual)| {
-            (allowed.0, allowed.2) == (actual.0, actual.2) && host_matches(allowed.1, actual.1)
-        })
+        let allowed = allowed.to_ascii_lowercase();
+        let parts = parts(&allowed).zip(parts(&origin));
+        allowed == origin
+            || parts.is_some_and(|(allowed, actual)| {
+                (allowed.0, allowed.2) == (actual.0, actual.2) && host_matches(allowed.1, actual.1)
+            })
     };
     policy.cors.allow_origins.iter().any(|allowed| allowed == WILDCARD || origin_matches(allowed))
 }

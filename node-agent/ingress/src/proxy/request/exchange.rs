@@ -21,13 +21,13 @@ use super::redirect::build_redirect;
 use super::rejection::Rejection;
 use super::target::RequestTarget;
 use super::upload::Upload;
-use super::{cors, headers, mirror};
+use super::{cors, error_page, headers, mirror};
 use crate::proxy::access::AccessLogEntry;
 use crate::proxy::backend::peers::InFlightRequest;
 use crate::proxy::frontend::client::Client;
 use crate::proxy::frontend::connections::RequestGuard;
-use crate::proxy::{Shared, tunnel};
-use crate::table::{EntryPoint, OwnerKind, Protocol, ResolvedRoute, RouteQuery, change_headers};
+use crate::proxy::{Shared, raw_target, tunnel};
+use crate::table::{Backend, EntryPoint, Options, OwnerKind, Protocol, ResolvedRoute, RouteQuery, change_headers};
 
 /// The context of one incoming request.
 pub(in crate::proxy) struct Exchange {
@@ -37,16 +37,33 @@ pub(in crate::proxy) struct Exchange {
 }
 
 /// A request's target and the route that it matched.
-struct RoutedRequest {
-    target: RequestTarget,
-    resolved: ResolvedRoute,
+pub(super) struct RoutedRequest {
+    pub(super) target: RequestTarget,
+    pub(super) resolved: ResolvedRoute,
+    pub(super) default_backend: Option<Arc<Backend>>,
+    /// The options that choose the pod.
+    sticky: Option<Arc<Options>>,
+}
+
+/// A response that has not been sent yet.
+pub(super) enum Reply {
+    Own(Response<Download>),
+    Pod(PodReply),
+}
+
+pub(super) struct PodReply {
+    pub(super) response: Response<Incoming>,
+    pub(super) in_use: (InFlightRequest, Admitted),
+    /// The protocol upgrade that the client requested.
+    pub(super) upgrade: Option<(HeaderValue, OnUpgrade)>,
 }
 
 impl Exchange {
     pub(in crate::proxy) async fn handle(mut self, request: Request<Incoming>) -> Response<Download> {
         let started = Instant::now();
         let shared = self.shared.clone();
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
+        raw_target::extract(&mut parts);
         if let Some(response) = self.acme_challenge_response(&parts) {
             return response;
         }
@@ -60,7 +77,10 @@ impl Exchange {
             Ok(routed) => {
                 let rule = (routed.resolved.route.clone(), routed.resolved.filters.clone());
                 hsts = self.hsts(&routed);
-                (Some(rule), self.forward(parts, body, &routed).await)
+                if routed.resolved.route.owner.kind == OwnerKind::Ingress {
+                    headers::identify_request(&mut parts.headers);
+                }
+                (Some(rule), self.respond(parts, body, &routed).await)
             }
         };
         let mut response = response.unwrap_or_else(|rejection| rejection.response());
@@ -100,25 +120,46 @@ impl Exchange {
         let mut target = RequestTarget::read(parts)?;
         let query =
             RouteQuery { entry_point: self.client.entry_point, host: &target.host, path: &target.path, request: parts };
-        let resolved = self.shared.table.load().find(&query, &mut |below| rand::random_range(0..below));
-        // The route is already chosen. From here on, pods and clients see the host that the client originally
-        // requested.
+        // The route depends on `target.host`. Pods and clients see the host that the client originally requested.
         target.authority = self.client.forwarded_host(&parts.headers).unwrap_or(target.authority);
-        Ok(RoutedRequest { resolved: resolved.ok_or(Rejection::NoRule)?, target })
+        let variables = target.variables(parts, self.client, None);
+        let table = self.shared.table.load();
+        let resolved = table.find_with(&query, variables, &mut random_below).ok_or(Rejection::NoRule)?;
+        let default_backend = table.default_backend(&resolved.route);
+        Ok(RoutedRequest { sticky: table.sticky_options(&resolved.route), default_backend, resolved, target })
     }
 
-    async fn forward(
+    async fn respond(
         self,
-        mut parts: Parts,
-        mut body: Upload,
+        parts: Parts,
+        body: Upload,
         routed: &RoutedRequest,
     ) -> Result<Response<Download>, Rejection> {
+        let has_error_pages =
+            routed.default_backend.is_some() && routed.resolved.route.options.error_pages.is_enabled();
+        let original = has_error_pages.then(|| Box::new(parts.clone()));
+        let mut reply =
+            self.forward(parts, body, routed).await.unwrap_or_else(|rejection| Reply::Own(rejection.response()));
+        if let Some(original) = original {
+            reply = Box::pin(self.with_error_page(reply, *original, routed)).await;
+        }
+        match reply {
+            Reply::Own(response) => Ok(response),
+            Reply::Pod(reply) => self.pass_on(reply, &routed.resolved),
+        }
+    }
+
+    async fn forward(&self, mut parts: Parts, mut body: Upload, routed: &RoutedRequest) -> Result<Reply, Rejection> {
         routed.target.admit(&parts, self.client, &self.shared.table.load(), &routed.resolved)?;
         if let Some(response) = routed.direct_response(&parts, self.client)? {
-            return Ok(response);
+            return Ok(Reply::Own(response));
         }
-        let ResolvedRoute { route, filters, backend, mirrors, .. } = &routed.resolved;
-        let backend = backend.as_ref().ok_or_else(|| routed.no_backend())?;
+        let ResolvedRoute { route, backend, mirrors, .. } = &routed.resolved;
+        let mut backend = backend.as_ref().ok_or_else(|| routed.no_backend())?;
+        if let Some(default_backend) = routed.default_backend.as_ref().filter(|_| !backend.has_targets()) {
+            error_page::describe_error(&mut parts, StatusCode::SERVICE_UNAVAILABLE, route);
+            backend = default_backend;
+        }
         let is_multiplexed =
             is_http2(backend.protocol) && parts.version == Version::HTTP_2 && self.busy.has_concurrent_requests();
         let admitted = self.shared.admission.admit(route, self.client.address, is_multiplexed)?;
@@ -129,27 +170,34 @@ impl Exchange {
         }
         let upgrade = headers::upgrade(&parts.headers).filter(|_| !is_http2(backend.protocol));
         let upgrade = upgrade.zip(parts.extensions.remove::<OnUpgrade>());
-        let authentication =
-            Authentication { shared: &self.shared, client: self.client, target: &routed.target, parts: &parts };
+        let variables = routed.target.variables(&parts, self.client, Some(route));
+        let authentication = Authentication { shared: &self.shared, client: self.client, variables, parts: &parts };
         let auth_headers = authentication.admit(route).await?;
         let backend = self.shared.resolve(backend, route).await;
-        let affinity = &route.options.affinity;
-        let preferred = affinity.find(&parts, &backend.endpoints);
+        let choose = |sticky: &Arc<Options>| sticky.choose_pod(variables, &backend.endpoints, &mut random_below);
+        let choice = routed.sticky.as_ref().and_then(choose).unwrap_or_default();
+        let preferred = choice.preferred;
         let mut request = routed.request(self.client, parts, body, backend.protocol)?;
         auth_headers.apply_to_request(request.headers_mut());
         if let Some((protocol, _)) = &upgrade {
             headers::set_upgrade(request.headers_mut(), protocol.clone());
         }
-        let shared = self.shared.clone();
+        let shared = &self.shared;
         let forwarder =
             Forwarder { peers: &shared.peers, connector: &shared.connector, backend: &backend, route, preferred };
         let (mut response, work) = forwarder.send_with_timeout(request).await?;
-        if let Some(cookie) = affinity.set_cookie(preferred, work.pod(), &route.path, self.client.is_secure) {
+        if let Some(cookie) = choice.set_cookie(route, work.pod(), self.client.is_secure) {
             response.headers_mut().append(SET_COOKIE, cookie);
         }
         auth_headers.apply_to_response(response.headers_mut());
+        Ok(Reply::Pod(PodReply { response, in_use: (work, admitted), upgrade }))
+    }
+
+    fn pass_on(self, reply: PodReply, resolved: &ResolvedRoute) -> Result<Response<Download>, Rejection> {
+        let PodReply { mut response, in_use: (work, admitted), upgrade } = reply;
+        let ResolvedRoute { route, filters, .. } = resolved;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            return self.upgrade_connection(response, (work, admitted), upgrade, &routed.resolved);
+            return self.upgrade_connection(response, (work, admitted), upgrade, resolved);
         }
         let length = response.body().size_hint().exact();
         headers::prepare_response(response.headers_mut(), length);
@@ -213,29 +261,47 @@ impl RoutedRequest {
         protocol: Protocol,
     ) -> Result<Outgoing, Rejection> {
         let is_http2 = is_http2(protocol);
-        headers::prepare_request(&mut parts.headers, client, &self.target.authority, is_http2);
+        let ResolvedRoute { route, filters, path, .. } = &self.resolved;
+        let variables = self.target.variables(&parts, client, Some(route));
+        let rewritten = path.clone().map(|path| path + &route.query(variables));
+        let prefix = route.forwarded_prefix(variables);
         let mut authority = Cow::Borrowed(&self.target.authority);
-        if let Some(filters) = &self.resolved.filters {
+        if let Some(host) = route.upstream_host(variables) {
+            authority = Cow::Owned(host.parse().map_err(|_| Rejection::Malformed)?);
+        }
+        headers::prepare_request(&mut parts.headers, client, &self.target.authority, is_http2);
+        if route.owner.kind == OwnerKind::Ingress {
+            headers::set_ingress_headers(&mut parts.headers, prefix);
+        }
+        if let Some(filters) = filters {
             headers::drop_lookalikes(&mut parts.headers, &filters.request);
             change_headers(&mut parts.headers, &filters.request);
             if let Some(host) = &filters.host {
                 authority = Cow::Owned(host.parse().map_err(|_| self.no_backend())?);
             }
-            if let Some(host) = parts.headers.get_mut(HOST) {
-                *host = HeaderValue::from_str(authority.as_str()).map_err(|_| Rejection::Malformed)?;
-            }
+        }
+        if let Some(host) = parts.headers.get_mut(HOST).filter(|host| **host != authority.as_str()) {
+            *host = HeaderValue::from_str(authority.as_str()).map_err(|_| Rejection::Malformed)?;
         }
         headers::set_framing(&mut parts.headers, body.size_hint().exact(), is_http2);
         let mut upstream = Box::new(Request::new(body));
-        *upstream.uri_mut() =
-            target(&parts.uri, self.resolved.path.as_deref(), &authority, protocol).ok_or(Rejection::Malformed)?;
+        *upstream.uri_mut() = target(&parts.uri, rewritten, &authority, protocol).ok_or(Rejection::Malformed)?;
+        if !is_http2 && let Some(uri) = raw_target::restore(&parts, upstream.uri()) {
+            *upstream.uri_mut() = uri;
+        }
         *upstream.method_mut() = parts.method;
         *upstream.version_mut() = if is_http2 { Version::HTTP_2 } else { Version::HTTP_11 };
         *upstream.headers_mut() = parts.headers;
+        // They hold the case of the header names.
+        *upstream.extensions_mut() = parts.extensions;
         Ok(upstream)
     }
 }
 
-fn is_http2(protocol: Protocol) -> bool {
+fn random_below(limit: u32) -> u32 {
+    rand::random_range(0..limit)
+}
+
+pub(super) fn is_http2(protocol: Protocol) -> bool {
     matches!(protocol, Protocol::H2c | Protocol::H2)
 }

@@ -17,6 +17,7 @@ use super::rejection::Rejection;
 use super::upload::{Progress, Upload};
 use crate::proxy::backend::connect::{ConnectError, Connector, Sender};
 use crate::proxy::backend::peers::{InFlightRequest, Peer, Peers};
+use crate::proxy::raw_target::outgoing::is_placeholder;
 use crate::table::{Backend, Protocol, Route};
 
 /// Maximum number of pods tried for one request.
@@ -48,7 +49,7 @@ impl Forwarder<'_> {
     /// Returns the response and a guard to hold until its body is complete.
     pub(super) async fn send(&self, mut request: Outgoing) -> Result<(Response<Incoming>, InFlightRequest), Rejection> {
         let (mut tried, mut rejection) = (Vec::new(), Rejection::NoEndpoints);
-        let mut may_reuse = true;
+        let mut may_reuse = !is_placeholder(request.uri());
         while tried.len() < MAX_TRIES
             && let Some(peer) = self.next_peer(&tried)
         {
@@ -154,17 +155,20 @@ pub(super) fn copy(request: &Request<Upload>) -> Option<Outgoing> {
     *cloned.method_mut() = request.method().clone();
     *cloned.uri_mut() = request.uri().clone();
     *cloned.headers_mut() = request.headers().clone();
+    *cloned.extensions_mut() = request.extensions().clone();
     Some(cloned)
 }
 
-/// Returns the upstream URI: the original path, or `path` if it is rewritten. For HTTP/2 the URI includes the host.
-pub(super) fn target(original: &Uri, path: Option<&str>, authority: &Authority, protocol: Protocol) -> Option<Uri> {
-    let path = match path {
+/// Returns the upstream URI: the original path and query, or `rewritten`. For HTTP/2 the URI includes the host.
+pub(super) fn target(
+    original: &Uri,
+    rewritten: Option<String>,
+    authority: &Authority,
+    protocol: Protocol,
+) -> Option<Uri> {
+    let path = match rewritten {
         None => original.path_and_query()?.clone(),
-        Some(path) => {
-            let query = original.query().map(|query| format!("?{query}")).unwrap_or_default();
-            PathAndQuery::try_from(format!("{path}{query}")).ok()?
-        }
+        Some(rewritten) => PathAndQuery::try_from(rewritten).ok()?,
     };
     let scheme = match protocol {
         Protocol::Http | Protocol::Https => return Some(path.into()),

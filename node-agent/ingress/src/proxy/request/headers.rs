@@ -12,6 +12,36 @@ use crate::proxy::frontend::client::{Client, FORWARDED_FOR, FORWARDED_HOST, FORW
 use crate::table::HeaderChange;
 
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+const SCHEME: HeaderName = HeaderName::from_static("x-scheme");
+const FORWARDED_SCHEME: HeaderName = HeaderName::from_static("x-forwarded-scheme");
+const FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
+const ORIGINAL_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-original-forwarded-for");
+
+/// Gives a request for an Ingress an ID unless it has one, and keeps the client's `X-Forwarded-For` under another name.
+/// The authentication service, the pod and the error page all get these.
+pub(super) fn identify_request(headers: &mut HeaderMap) {
+    if headers.get(REQUEST_ID).is_none_or(HeaderValue::is_empty)
+        && let Ok(id) = HeaderValue::try_from(format!("{:032x}", rand::random::<u128>()))
+    {
+        headers.insert(REQUEST_ID, id);
+    }
+    headers.remove(ORIGINAL_FORWARDED_FOR);
+    for value in headers.get_all(FORWARDED_FOR).iter().cloned().collect::<Vec<_>>() {
+        headers.append(ORIGINAL_FORWARDED_FOR, value);
+    }
+}
+
+/// Adds the headers that ingress-nginx sends in addition to those of [`prepare_request`].
+pub(super) fn set_ingress_headers(headers: &mut HeaderMap, prefix: Option<String>) {
+    if let Some(scheme) = headers.get(FORWARDED_PROTO).cloned() {
+        headers.insert(SCHEME, scheme.clone());
+        headers.insert(FORWARDED_SCHEME, scheme);
+    }
+    if let Some(prefix) = prefix.and_then(|prefix| HeaderValue::try_from(prefix).ok()) {
+        headers.insert(FORWARDED_PREFIX, prefix);
+    }
+}
 
 /// Prepares a client's request headers for a pod.
 pub(super) fn prepare_request(headers: &mut HeaderMap, client: Client, authority: &Authority, is_http2: bool) {

@@ -5,6 +5,7 @@ pub(super) mod attempts;
 pub(super) mod auth;
 pub(super) mod cors;
 pub(super) mod download;
+pub(super) mod error_page;
 pub(super) mod exchange;
 pub(super) mod forward;
 pub(super) mod headers;

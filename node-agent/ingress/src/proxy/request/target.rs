@@ -1,13 +1,13 @@
 //! Parses the host and path of a request, and applies the route's redirects and access checks.
 
-use http::StatusCode;
 use http::header::{CONTENT_LENGTH, HOST};
 use http::request::Parts;
 use http::uri::Authority;
+use http::{StatusCode, Version};
 
 use super::rejection::Rejection;
 use crate::proxy::frontend::client::Client;
-use crate::table::{RequestUrl, ResolvedRoute, Table, normalize};
+use crate::table::{RequestUrl, ResolvedRoute, Route, Table, UNNAMED_HOST, Variables, normalize};
 
 /// The host and path of a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -28,6 +28,16 @@ impl RequestTarget {
         Ok(RequestTarget { authority, host, path })
     }
 
+    pub(in crate::proxy) fn variables<'a>(
+        &'a self,
+        parts: &'a Parts,
+        client: Client,
+        route: Option<&'a Route>,
+    ) -> Variables<'a> {
+        let url = RequestUrl { is_secure: client.is_secure, authority: &self.authority, uri: &parts.uri };
+        Variables { url, request: Some(parts), client: Some(client.address), route }
+    }
+
     /// Checks whether the request may be forwarded to its route's backend.
     pub(in crate::proxy) fn admit(
         &self,
@@ -37,8 +47,8 @@ impl RequestTarget {
         found: &ResolvedRoute,
     ) -> Result<(), Rejection> {
         let options = &found.route.options;
-        let requested = RequestUrl { is_secure: client.is_secure, authority: &self.authority, uri: &parts.uri };
-        if let Some((status, location)) = options.redirects.find(requested, &self.path) {
+        let variables = self.variables(parts, client, Some(&found.route));
+        if let Some((status, location)) = found.route.redirect(variables, &self.path) {
             return Err(Rejection::Redirect(status, location));
         }
         let redirects_to_https = || options.force_ssl_redirect || (options.ssl_redirect && table.has_https(&self.host));
@@ -52,6 +62,9 @@ impl RequestTarget {
         }
         if !options.allows(client.address) {
             return Err(Rejection::Forbidden);
+        }
+        if let Some(location) = found.route.directory_redirect(variables, &self.path) {
+            return Err(Rejection::Redirect(StatusCode::MOVED_PERMANENTLY, location));
         }
         let length = parts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
         match options.largest_body {
@@ -68,7 +81,9 @@ pub(in crate::proxy) fn authority(parts: &Parts) -> Option<Authority> {
         return Some(authority.clone());
     }
     let mut hosts = parts.headers.get_all(HOST).iter();
-    let first = hosts.next()?;
+    let Some(first) = hosts.next() else {
+        return (parts.version == Version::HTTP_10).then(|| Authority::from_static(UNNAMED_HOST));
+    };
     if hosts.next().is_some() {
         return None;
     }

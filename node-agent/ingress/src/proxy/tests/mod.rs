@@ -4,7 +4,9 @@ mod annotations;
 mod gateways;
 mod grpc;
 mod limits;
+mod nginx;
 mod shutdown;
+mod stickiness;
 mod streams;
 mod trusted_proxies;
 

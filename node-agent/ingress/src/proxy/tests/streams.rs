@@ -160,3 +160,28 @@ async fn udp_clients_get_separate_flows_and_receive_replies() {
     let line = r#"xebec_ingress_requests_total{namespace="shop",udproute="web",code="200"} 2"#;
     assert!(metrics.as_str().unwrap().lines().any(|found| found == line), "{metrics}");
 }
+
+#[tokio::test]
+async fn ingress_passes_tls_through_for_allowed_clients() {
+    let pod = listener().await;
+    let objects = |sources: &str| {
+        let annotations = json!({
+            "nginx.ingress.kubernetes.io/ssl-passthrough": "true",
+            "nginx.ingress.kubernetes.io/whitelist-source-range": sources,
+        });
+        ingress_objects(&annotations, None, &[pod.local_addr().unwrap()])
+    };
+    let running = RunningProxy::start(&objects("127.0.0.1")).await;
+    let hello = client_hello("a.example").await;
+    let mut client = TcpStream::connect(running.https).await.unwrap();
+    client.write_all(&hello).await.unwrap();
+    let (mut tcp, _) = tokio::time::timeout(Duration::from_secs(60), pod.accept()).await.unwrap().unwrap();
+    let mut received = vec![0; hello.len()];
+    tcp.read_exact(&mut received).await.unwrap();
+    assert!(received == hello);
+    running.proxy.publish(fixture(&objects("192.0.2.0/24")).table());
+    let mut denied = TcpStream::connect(running.https).await.unwrap();
+    denied.write_all(&hello).await.unwrap();
+    let read = tokio::time::timeout(Duration::from_secs(60), denied.read_u8()).await.unwrap();
+    assert_eq!(read.unwrap_err().kind(), ErrorKind::ConnectionReset);
+}

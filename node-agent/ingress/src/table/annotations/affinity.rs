@@ -3,6 +3,10 @@
 //! The cookie identifies the pod by a hash of its address, so it works with the proxy on every node and across
 //! restarts. A pod keeps its clients as long as it is an endpoint, as with `affinity-mode: persistent`; sessions are
 //! never rebalanced to new pods.
+//!
+//! Several Services may share one cookie, so it is a list of such hashes, newest last. A Service that is not in the list
+//! picks its pod by the first entry, which never changes. Concurrent requests thus agree on the pod, even if the browser
+//! keeps only one of their cookies.
 
 use std::net::SocketAddr;
 
@@ -11,13 +15,17 @@ use http::request::Parts;
 use sha2::{Digest, Sha256};
 use xebec_proto::token::hex;
 
-use super::canary::cookie;
+use super::canary::cookies;
 use crate::table::values::{ValueError, boolean};
+
+/// The maximum number of entries in a cookie.
+const MAX_PODS: usize = 16;
+const ID_BYTES: usize = 8;
 
 /// Session affinity settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Affinity {
-    is_enabled: bool,
+    pub(in crate::table) is_enabled: bool,
     name: String,
     path: Option<String>,
     domain: Option<String>,
@@ -75,8 +83,26 @@ impl Affinity {
 
     /// Returns the pod named by the request's cookie, if it is in `endpoints`.
     pub fn find(&self, request: &Parts, endpoints: &[SocketAddr]) -> Option<SocketAddr> {
-        let cookie_value = cookie(request, &self.name).filter(|_| self.is_enabled)?;
-        endpoints.iter().copied().find(|endpoint| pod_id(*endpoint).as_bytes() == cookie_value)
+        let ids: Vec<String> = self.sessions(request).take(MAX_PODS).flat_map(|ids| ids.into_iter().rev()).collect();
+        if ids.is_empty() {
+            return None;
+        }
+        let rank = |endpoint: &SocketAddr| {
+            let wanted = pod_id(*endpoint);
+            Some((ids.iter().position(|id| *id == wanted)?, *endpoint))
+        };
+        endpoints.iter().filter_map(rank).min().map(|(_, endpoint)| endpoint)
+    }
+
+    /// Returns the entries of each cookie. A value in another format, such as that of ingress-nginx, becomes one entry.
+    pub(in crate::table) fn sessions(&self, request: &Parts) -> impl Iterator<Item = Vec<String>> {
+        let values = self.is_enabled.then(|| cookies(request, &self.name)).into_iter().flatten();
+        values.filter(|value| !value.is_empty()).map(|value| {
+            let ids: Vec<String> =
+                String::from_utf8_lossy(value).split('.').take(MAX_PODS).map(str::to_owned).collect();
+            let is_id = |id: &String| id.len() == 2 * ID_BYTES && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+            if ids.iter().all(is_id) { ids } else { vec![id_of(value)] }
+        })
     }
 
     /// Returns the `Set-Cookie` value, if one is needed, after `pod` responded to a client pinned to `pinned`. The
@@ -88,12 +114,28 @@ impl Affinity {
         path: &str,
         is_secure: bool,
     ) -> Option<HeaderValue> {
+        self.extend_cookie(Vec::new(), pinned, pod, path, is_secure)
+    }
+
+    /// Like [`Affinity::set_cookie`], but keeps the entries that the client's cookie has for other Services.
+    pub(in crate::table) fn extend_cookie(
+        &self,
+        mut ids: Vec<String>,
+        pinned: Option<SocketAddr>,
+        pod: SocketAddr,
+        path: &str,
+        is_secure: bool,
+    ) -> Option<HeaderValue> {
         let is_new = pinned.is_none_or(|pinned| pinned != pod && self.changes_on_failure);
         if !self.is_enabled || !is_new {
             return None;
         }
+        if ids.len() >= MAX_PODS {
+            ids.remove(1);
+        }
+        ids.push(pod_id(pod));
         let path = self.path.as_deref().unwrap_or(path);
-        let mut cookie = format!("{}={}; Path={path}; HttpOnly", self.name, pod_id(pod));
+        let mut cookie = format!("{}={}; Path={path}; HttpOnly", self.name, ids.join("."));
         let extra = [
             self.domain.as_ref().map(|domain| format!("; Domain={domain}")),
             self.max_age.map(|age| format!("; Max-Age={age}")),
@@ -107,7 +149,11 @@ impl Affinity {
 
 /// Returns the cookie value that identifies a pod.
 fn pod_id(pod: SocketAddr) -> String {
-    hex(&Sha256::digest(pod.to_string())[..8])
+    id_of(pod.to_string().as_bytes())
+}
+
+fn id_of(bytes: &[u8]) -> String {
+    hex(&Sha256::digest(bytes)[..ID_BYTES])
 }
 
 /// Validates a cookie name or attribute value.

@@ -85,9 +85,17 @@ fn pattern(value: &str) -> Result<Pattern, ValueError> {
 
 /// Returns the value of the named cookie.
 pub(in crate::table) fn cookie<'a>(request: &'a Parts, name: &str) -> Option<&'a [u8]> {
+    cookies(request, name).next()
+}
+
+/// Returns all values of a cookie, which a browser keeps once per path. As in nginx, the case of the name is ignored.
+pub(super) fn cookies<'a>(request: &'a Parts, name: &str) -> impl Iterator<Item = &'a [u8]> {
     let cookies =
         request.headers.get_all(COOKIE).iter().flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
-    cookies.map(<[u8]>::trim_ascii).find_map(|cookie| cookie.strip_prefix(name.as_bytes())?.strip_prefix(b"="))
+    cookies.map(<[u8]>::trim_ascii).filter_map(move |cookie| {
+        let (start, rest) = cookie.split_at_checked(name.len())?;
+        rest.strip_prefix(b"=").filter(|_| start.eq_ignore_ascii_case(name.as_bytes()))
+    })
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ impl CorsOptions {
             "enable-cors" => self.is_enabled = boolean(value)?,
             "cors-allow-origin" => {
                 let (valid, invalid): (Vec<String>, Vec<String>) =
-                    list(value).into_iter().partition(|entry| is_origin(entry));
+                    list(&value.to_ascii_lowercase()).into_iter().partition(|entry| is_origin(entry));
                 cors.allow_origins = valid;
                 if !invalid.is_empty() {
                     return Err(ValueError::Expected(
@@ -46,6 +46,7 @@ impl CorsOptions {
                     ));
                 }
             }
+            "cors-allow-methods" | "cors-allow-headers" if value.is_empty() => {}
             "cors-allow-methods" => cors.allow_methods = list(value),
             "cors-allow-headers" => cors.allow_headers = list(value),
             "cors-expose-headers" => cors.expose_headers = list(value),
@@ -70,8 +71,11 @@ fn list(value: &str) -> Vec<String> {
 }
 
 fn is_origin(text: &str) -> bool {
-    let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
-    text == "*" || host.is_some_and(|host| !host.is_empty() && !host.contains('/'))
+    let is_scheme = |scheme: &str| {
+        !scheme.is_empty() && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
+    };
+    let host = text.split_once("://").filter(|(scheme, _)| is_scheme(scheme)).map(|(_, host)| host);
+    text == "*" || text == "null" || host.is_some_and(|host| !host.is_empty() && !host.contains('/'))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use http::uri::Authority;
 use http::{HeaderName, Method, Uri};
 
-use crate::table::template::{RequestUrl, Template};
+use crate::table::template::{RequestUrl, Template, Variables};
 use crate::table::values::ValueError;
 
 /// External authentication settings.
@@ -38,7 +38,7 @@ impl ExternalAuth {
         let url = || Template::parse_url(value).ok_or(ValueError::Expected("a URL such as https://login.example/auth"));
         match name {
             "auth-url" => self.url = Some(url()?),
-            "auth-signin" => self.signin = Some(url()?),
+            "auth-signin" => self.signin = Some(Template::parse_location(value).map_or_else(url, Ok)?),
             "auth-signin-redirect-param" => self.signin_parameter = value.to_owned(),
             "auth-method" => {
                 let method = value.to_ascii_uppercase().parse().map_err(|_| ValueError::Expected("an HTTP method"))?;
@@ -79,27 +79,39 @@ impl ExternalAuth {
 
     /// Returns the URL that authenticates this request, if there is one.
     pub fn url(&self, requested: RequestUrl<'_>) -> Option<String> {
-        Some(self.url.as_ref()?.fill(requested))
+        self.url_with(requested.into())
+    }
+
+    pub(crate) fn url_with(&self, variables: Variables<'_>) -> Option<String> {
+        Some(self.url.as_ref()?.fill(variables))
     }
 
     /// Returns the post-login redirect target that is passed to the service.
     pub fn redirect(&self, requested: RequestUrl<'_>) -> String {
+        self.redirect_with(requested.into())
+    }
+
+    pub(crate) fn redirect_with(&self, variables: Variables<'_>) -> String {
         match &self.redirect {
-            Some(redirect) => redirect.fill(requested),
-            None => requested.uri.path_and_query().map_or("/", |rest| rest.as_str()).to_owned(),
+            Some(redirect) => redirect.fill(variables),
+            None => variables.url.uri.path_and_query().map_or("/", |rest| rest.as_str()).to_owned(),
         }
     }
 
     /// Returns the sign-in URL. A query parameter with the return URL is appended unless it is already present.
     pub fn signin(&self, requested: RequestUrl<'_>) -> Option<String> {
-        let location = self.signin.as_ref()?.fill(requested);
+        self.signin_with(requested.into())
+    }
+
+    pub(crate) fn signin_with(&self, variables: Variables<'_>) -> Option<String> {
+        let location = variables.url.absolute(self.signin.as_ref()?.fill(variables));
         let parameter = &self.signin_parameter;
         let query = location.split_once('?').map(|(_, query)| query);
         if query.is_some_and(|query| query.split('&').any(|pair| pair.split('=').next() == Some(parameter.as_str()))) {
             return Some(location);
         }
         let separator = if query.is_some() { '&' } else { '?' };
-        let return_url = requested.escaped();
+        let return_url = variables.url.escaped();
         Some(format!("{location}{separator}{parameter}={return_url}"))
     }
 }
@@ -137,7 +149,7 @@ mod tests {
     fn invalid_values_are_rejected() {
         let mut auth = ExternalAuth::default();
         for (name, value) in
-            [("auth-url", "/auth"), ("auth-url", "http://$remote_addr/"), ("auth-response-headers", "a b")]
+            [("auth-url", "/auth"), ("auth-url", "http://$geoip_city/"), ("auth-response-headers", "a b")]
         {
             assert!(matches!(auth.set(name, value), Err(ValueError::Expected(_))), "{name}: {value}");
         }

@@ -8,8 +8,10 @@ mod affinity;
 mod basic_auth;
 mod canary;
 mod cors;
+mod error_pages;
 mod external_auth;
 mod fail_closed;
+mod hashing;
 mod rate_limits;
 mod redirects;
 mod snippet;
@@ -21,9 +23,12 @@ use std::time::Duration;
 pub use affinity::Affinity;
 pub use basic_auth::BasicAuth;
 use canary::CanaryOptions;
+pub(super) use canary::cookie;
 use cors::CorsOptions;
+use error_pages::ErrorPages;
 pub use external_auth::ExternalAuth;
 use fail_closed::FailClosedScope;
+use hashing::Hashing;
 use http::uri::Authority;
 use ipnetwork::IpNetwork;
 pub(crate) use rate_limits::Rate;
@@ -34,6 +39,7 @@ use xebec_model::StringMap;
 use super::backends::Protocol;
 use super::filters::Filters;
 use super::rewrite::Rewrite;
+use super::template::Template;
 use super::values::{ValueError, boolean, host_names, protocol, ranges, seconds, size};
 
 pub(super) const NGINX_PREFIX: &str = "nginx.ingress.kubernetes.io/";
@@ -77,6 +83,10 @@ pub struct Options {
     pub redirects: Redirects,
     /// Session affinity.
     pub affinity: Affinity,
+    pub(super) hashing: Hashing,
+    pub(crate) error_pages: ErrorPages,
+    /// Pass the TLS connections for the hosts to the pods, without terminating them.
+    pub(super) ssl_passthrough: bool,
     pub(crate) rate_limits: RateLimits,
     pub(super) protocol: Option<Protocol>,
     pub(super) rewrite: Option<Rewrite>,
@@ -84,6 +94,10 @@ pub struct Options {
     pub(super) cors: CorsOptions,
     /// The host sent to pods (`upstream-vhost`).
     pub(super) upstream_host: Option<String>,
+    /// Set instead of `upstream_host` if that has variables.
+    pub(super) upstream_host_template: Option<Template>,
+    /// The `X-Forwarded-Prefix` header of rewritten requests.
+    pub(super) forwarded_prefix: Option<Template>,
     pub(super) canary: CanaryOptions,
     /// Additional names for the first host.
     pub(super) aliases: Vec<String>,
@@ -103,6 +117,9 @@ impl Default for Options {
             sources: None,
             is_closed: false,
             hosts_fail_closed: false,
+            hashing: Hashing::default(),
+            error_pages: ErrorPages::default(),
+            ssl_passthrough: false,
             rate_limits: RateLimits::default(),
             protocol: None,
             rewrite: None,
@@ -113,6 +130,8 @@ impl Default for Options {
             affinity: Affinity::default(),
             cors: CorsOptions::default(),
             upstream_host: None,
+            upstream_host_template: None,
+            forwarded_prefix: None,
             canary: CanaryOptions::default(),
             aliases: Vec::new(),
             www_redirect: false,
@@ -141,9 +160,24 @@ impl Options {
                 || (self.external_auth.is_enabled() && !other.external_auth.is_enabled()))
     }
 
+    pub(super) fn is_sticky(&self) -> bool {
+        self.affinity.is_enabled || self.hashing.key.is_some()
+    }
+
     /// Returns a copy that rejects all requests.
     pub(super) fn failing_closed(&self) -> Arc<Options> {
         Arc::new(Options { is_closed: true, ..self.clone() })
+    }
+
+    /// Returns a copy for the path of an ACME challenge, which a CA requests over HTTP and without credentials.
+    pub(super) fn for_acme_challenge(&self) -> Arc<Options> {
+        Arc::new(Options {
+            ssl_redirect: false,
+            force_ssl_redirect: false,
+            login: BasicAuth::default(),
+            external_auth: ExternalAuth::default(),
+            ..self.clone()
+        })
     }
 
     /// Whether a rule with this path makes all paths of its host regular expressions.
@@ -183,6 +217,14 @@ pub(super) fn read(annotations: &StringMap) -> (Options, Vec<(&'static str, Stri
     // Matched literally, an access-restricted pattern would match nothing, and its requests would fall through to
     // another rule.
     options.use_regex |= may_use_regex && options.is_restricted();
+    if options.error_pages.is_enabled() && options.error_pages.service.is_none() {
+        problems
+            .push(("BadAnnotation", format!("{NGINX_PREFIX}custom-http-errors needs default-backend: it is ignored")));
+    }
+    if options.forwarded_prefix.is_some() && options.rewrite.is_none() {
+        problems
+            .push(("BadAnnotation", format!("{NGINX_PREFIX}x-forwarded-prefix needs rewrite-target: it is ignored")));
+    }
     (options, problems)
 }
 
@@ -225,8 +267,9 @@ fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError>
         "use-regex" => options.use_regex = boolean(value)?,
         "rewrite-target" => {
             let rewrite = Rewrite::parse(value);
-            options.rewrite =
-                Some(rewrite.ok_or(ValueError::Expected("a path, with $1 to $9 for the groups of the rule's path"))?);
+            options.rewrite = Some(rewrite.ok_or(ValueError::Expected(
+                "a path or a URL, with supported variables or $1 to $9 for the groups of the rule's path",
+            ))?);
         }
         "proxy-body-size" => options.largest_body = size(value)?,
         "proxy-connect-timeout" => options.connect_timeout = seconds(value)?,
@@ -234,9 +277,16 @@ fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError>
         "proxy-read-timeout" => options.read_timeout = seconds(value)?,
         "backend-protocol" => options.protocol = protocol(value)?,
         "whitelist-source-range" | "allowlist-source-range" => options.sources = Some(ranges(value)?),
+        "x-forwarded-prefix" => options.forwarded_prefix = Some(template(value)?),
+        "upstream-vhost" if value.contains('$') => options.upstream_host_template = Some(template(value)?),
         "upstream-vhost" => options.upstream_host = Some(host(value)?),
         "server-alias" => options.aliases = host_names(value)?,
         "from-to-www-redirect" => options.www_redirect = boolean(value)?,
+        "ssl-passthrough" => options.ssl_passthrough = boolean(value)?,
+        "default-backend" | "custom-http-errors" | "disable-proxy-intercept-errors" => {
+            options.error_pages.set(name, value)?
+        }
+        name if name.starts_with("upstream-hash-by") => options.hashing.set(name, value)?,
         // These values turn the protection off.
         "enable-global-auth" | "enable-modsecurity" if !boolean(value)? => {}
         "auth-tls-verify-client" if value == "off" => {}
@@ -255,8 +305,14 @@ fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError>
 }
 
 fn host(value: &str) -> Result<String, ValueError> {
-    let is_host = value.parse::<Authority>().is_ok_and(|host| !host.as_str().contains(['@', '$']));
-    is_host.then(|| value.to_owned()).ok_or(ValueError::Expected("a host, without variables"))
+    let is_host = value.parse::<Authority>().is_ok_and(|host| !host.as_str().contains('@'));
+    is_host.then(|| value.to_owned()).ok_or(ValueError::Expected("a host"))
+}
+
+fn template(value: &str) -> Result<Template, ValueError> {
+    let template = Template::parse(value).filter(|_| !value.is_empty() && !value.contains(char::is_control));
+    template
+        .ok_or(ValueError::Expected("one line of text with only supported variables, such as $host or $request_uri"))
 }
 
 #[cfg(test)]
@@ -348,8 +404,8 @@ mod tests {
             ("limit-rps", "ten"),
             ("global-rate-limit", "100"),
             ("force-ssl-redirect", "yes"),
-            ("permanent-redirect", "https://b.example/$1"),
-            ("rewrite-target", "/public?page=$1"),
+            ("permanent-redirect", "https://b.example/$geoip_city"),
+            ("rewrite-target", "/public?page=$geoip_city"),
             ("server-snippet", "location /private { internal; }"),
             ("configuration-snippet", "if ($uri ~ ^/private) { return  403; }"),
             ("server-snippet", "location /metrics { deny all; }"),

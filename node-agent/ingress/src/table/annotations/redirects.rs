@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 
-use crate::table::template::{RequestUrl, Template};
+use crate::table::template::{RequestUrl, Template, Variables};
 use crate::table::values::ValueError;
 
 /// Redirects for all requests, and for requests to the root path.
@@ -12,7 +12,7 @@ pub struct Redirects {
     permanent_code: StatusCode,
     temporal: Option<Template>,
     temporal_code: StatusCode,
-    app_root: Option<String>,
+    app_root: Option<Template>,
 }
 
 impl Default for Redirects {
@@ -40,7 +40,7 @@ impl Redirects {
             "permanent-redirect-code" => self.permanent_code = code(value)?,
             "temporal-redirect" => self.temporal = Some(url(value)?),
             "temporal-redirect-code" => self.temporal_code = code(value)?,
-            "app-root" if value.starts_with('/') => self.app_root = Some(value.to_owned()),
+            "app-root" if value.starts_with('/') => self.app_root = Some(url(value)?),
             "app-root" => return Err(ValueError::Expected("a path")),
             _ => return Err(ValueError::Unknown),
         }
@@ -49,17 +49,27 @@ impl Redirects {
 
     /// Returns the status and location if this request is redirected. `path` is the normalized path.
     pub fn find(&self, requested: RequestUrl<'_>, path: &[u8]) -> Option<(StatusCode, String)> {
+        self.find_with(requested.into(), path)
+    }
+
+    pub(in crate::table) fn has_app_root(&self) -> bool {
+        self.app_root.is_some()
+    }
+
+    pub(in crate::table) fn find_with(&self, variables: Variables<'_>, path: &[u8]) -> Option<(StatusCode, String)> {
         if let Some(root) = self.app_root.as_ref().filter(|_| path == b"/") {
-            return Some((StatusCode::FOUND, format!("{}://{}{root}", requested.scheme(), requested.authority)));
+            return Some((StatusCode::FOUND, variables.url.absolute(root.fill(variables))));
         }
         let temporal = self.temporal.as_ref().map(|location| (self.temporal_code, location));
         let (code, location) = temporal.or_else(|| Some((self.permanent_code, self.permanent.as_ref()?)))?;
-        Some((code, location.fill(requested)))
+        Some((code, variables.url.absolute(location.fill(variables))))
     }
 }
 
 fn url(value: &str) -> Result<Template, ValueError> {
-    Template::parse_url(value).ok_or(ValueError::Expected("a URL such as https://shop.example$request_uri"))
+    Template::parse_location(value).ok_or(ValueError::Expected(
+        "a path or a URL with supported variables, such as https://shop.example$request_uri",
+    ))
 }
 
 fn code(value: &str) -> Result<StatusCode, ValueError> {
@@ -104,7 +114,7 @@ mod tests {
     fn invalid_redirect_values_are_rejected() {
         for (name, value) in [
             ("permanent-redirect", "b.example"),
-            ("temporal-redirect", "https://b.example$remote_addr"),
+            ("temporal-redirect", "https://b.example$geoip_city"),
             ("permanent-redirect-code", "200"),
             ("permanent-redirect-code", "many"),
             ("app-root", "app"),

@@ -9,6 +9,7 @@ use xebec_gateway::spec::{Match, PathMatch, RouteRule};
 
 use crate::table::conditions::Conditions;
 use crate::table::paths::PathRule;
+use crate::table::request_path::unescaped;
 
 /// One compiled match of a rule.
 #[derive(Debug)]
@@ -32,12 +33,17 @@ pub(super) fn compile(rule: &RouteRule, kind: RouteKind) -> Vec<RouteMatch> {
 fn path(path: &PathMatch) -> PathRule {
     let text = if path.value.is_empty() { "/".to_owned() } else { path.value.clone() };
     match path.of.as_str() {
-        "" | "PathPrefix" => PathRule::Prefix(text),
-        "Exact" => PathRule::Exact(text),
+        "" | "PathPrefix" => PathRule::Prefix(decoded(text)),
+        "Exact" => PathRule::Exact(decoded(text)),
         "RegularExpression" => match pattern(&text) {
             Ok(regex) => PathRule::Pattern(text, regex),
             Err(_) => PathRule::covering(&text),
         },
         _ => PathRule::covering(&text),
     }
+}
+
+/// Requests are matched in decoded form, but a route must escape characters such as spaces.
+fn decoded(text: String) -> String {
+    unescaped(text.as_bytes()).and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or(text)
 }

@@ -16,7 +16,8 @@ use super::{Gateways, ListenerKey};
 use crate::table::annotations::Options;
 use crate::table::backends::ServicePortRef;
 use crate::table::filters::{Filters, Mirror};
-use crate::table::route::{IngressPath, Limits, Owner, OwnerKind, Retry, Route, WeightedBackend};
+use crate::table::ingress_path::IngressPath;
+use crate::table::route::{Limits, Owner, OwnerKind, Retry, Route, WeightedBackend};
 use crate::table::state::Name;
 
 /// Used where a route disables a timeout.

@@ -7,9 +7,10 @@ use xebec_gateway::hosts::www_counterpart;
 
 use super::{Host, IngressBuilder, TlsClaim};
 use crate::table::annotations::{Options, Redirects};
+use crate::table::ingress_path::IngressPath;
 use crate::table::paths::PathRule;
 use crate::table::problem::Problem;
-use crate::table::route::{IngressPath, Limits, Owner, Route};
+use crate::table::route::{Limits, Owner, Route};
 use crate::table::state::Name;
 
 impl IngressBuilder<'_> {
@@ -38,9 +39,17 @@ impl IngressBuilder<'_> {
         {
             return None;
         }
-        let route = Route {
+        let route = self.redirect_route(Redirects::to_host(host));
+        let mut redirect_host = Host::default();
+        redirect_host.paths.rules_mut(&PathRule::Prefix("/".to_owned())).push(Arc::new(route));
+        self.routes.hosts.insert(counterpart.clone(), redirect_host);
+        Some(counterpart)
+    }
+
+    pub(super) fn redirect_route(&self, redirects: Redirects) -> Route {
+        Route {
             owner: Owner::ingress(&self.ingress.name),
-            options: Arc::new(Options { redirects: Redirects::to_host(host), ..Options::default() }),
+            options: Arc::new(Options { redirects, ..Options::default() }),
             limits: Limits::default(),
             path: "/".to_owned(),
             rewrite: None,
@@ -48,11 +57,7 @@ impl IngressBuilder<'_> {
             weighted_backends: Vec::new(),
             canary: None,
             ingress_path: IngressPath::default(),
-        };
-        let mut redirect_host = Host::default();
-        redirect_host.paths.rules_mut(&PathRule::Prefix("/".to_owned())).push(Arc::new(route));
-        self.routes.hosts.insert(counterpart.clone(), redirect_host);
-        Some(counterpart)
+        }
     }
 
     /// Serves the Ingress' certificates for these names too, if they are valid for them.

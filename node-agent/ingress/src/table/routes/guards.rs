@@ -31,11 +31,11 @@ impl IngressBuilder<'_> {
             let text = path_text(path);
             let regexes = self.regexes(&host, text);
             let options = self.options_for(&host);
+            if !options.is_restricted() && regexes == RegexMode::Unused && text.contains('*') {
+                let fix = "remove it and use pathType Prefix, or set use-regex";
+                self.report("BadPath", format!("the * in {host}{text} is not a wildcard: {fix}"));
+            }
             if !options.is_restricted() {
-                if regexes == RegexMode::Unused && text.contains('*') {
-                    let fix = "remove it and use pathType Prefix, or set use-regex";
-                    self.report("BadPath", format!("the * in {host}{text} is not a wildcard: {fix}"));
-                }
                 continue;
             }
             let may_be_foreign = options.is_closed || path.path_type == "ImplementationSpecific";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Ingress;
+use super::{Ingress, IngressBuilder};
 use crate::table::annotations::Options;
 use crate::table::ownership::HostAccess;
 use crate::table::state::Name;
@@ -38,5 +38,18 @@ impl HostSettings {
     /// namespaces, so there an Ingress affects only its own namespace.
     pub(super) fn closed_by(&self, host: &str, namespace: &str) -> Option<&Name> {
         self.closed_by.iter().find(|name| !host.is_empty() || name.namespace == namespace)
+    }
+}
+
+impl IngressBuilder<'_> {
+    pub(super) fn app_root(&mut self) {
+        if !self.options.redirects.has_app_root() {
+            return;
+        }
+        let route = Arc::new(self.redirect_route(self.options.redirects.clone()));
+        // Rules without a host are shared by all namespaces.
+        for (host, _) in self.ingress.rules(&self.routes.access).into_iter().filter(|(host, _)| !host.is_empty()) {
+            self.routes.hosts.entry(host).or_default().app_root.get_or_insert_with(|| route.clone());
+        }
     }
 }

@@ -3,12 +3,15 @@
 mod aliases;
 mod canary;
 mod guards;
+mod host_rules;
 mod hosts;
+mod passthrough;
 mod patterns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use host_rules::Host;
 use hosts::HostSettings;
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
 use patterns::RegexMode;
@@ -21,11 +24,12 @@ use super::annotations::{self, NGINX_PREFIX, Options};
 use super::backends::{Protocol, ServicePortRef};
 use super::filters::Filters;
 use super::host_keys;
+use super::ingress_path::IngressPath;
 use super::ownership::HostAccess;
 use super::passwords::{Passwords, SUPPORTED_HASHES};
-use super::paths::{Matched, PathRule, Paths, is_pattern};
+use super::paths::{Matched, PathRule, is_pattern};
 use super::problem::Problem;
-use super::route::{IngressPath, Limits, Owner, Route, RuleMatch, WeightedBackend};
+use super::route::{Limits, Owner, Route, RuleMatch, WeightedBackend};
 use super::state::Name;
 
 /// The fields of an Ingress that routing needs.
@@ -149,6 +153,8 @@ pub(super) struct Routes {
     pub(super) backend_refs: BTreeMap<ServicePortRef, usize>,
     /// Backend indexes, each with the problem to report on a referencing Ingress if the backend is missing.
     pub(super) backend_problems: Vec<(usize, Problem)>,
+    /// The options of the oldest Ingress that sets affinity or hashing for a backend, by its index.
+    pub(super) sticky_backends: BTreeMap<usize, Arc<Options>>,
     /// Oldest Ingress first.
     pub(super) tls: Vec<TlsClaim>,
     pub(super) basic_auth: Vec<BasicAuthClaim>,
@@ -157,32 +163,6 @@ pub(super) struct Routes {
     pub(super) problems: Vec<Problem>,
     pub(super) access: HostAccess,
     settings: BTreeMap<String, HostSettings>,
-}
-
-#[derive(Debug, Default)]
-struct Host {
-    paths: Paths<Arc<Route>>,
-    /// For paths that match no rule: the default backend of an Ingress that has rules for this host.
-    fallback: Option<Arc<Route>>,
-    /// The namespaces that have rules for this host.
-    namespaces: BTreeSet<String>,
-}
-
-impl Host {
-    fn find(&self, path: &[u8], is_allowed: impl Fn(&Arc<Route>) -> bool) -> Option<(&Arc<Route>, Matched<'_>)> {
-        let (found, length) = match self.paths.find(path, &is_allowed) {
-            found @ Some((_, Matched::Prefix(length))) => (found, length),
-            None => (self.fallback.as_ref().filter(|route| is_allowed(route)).map(|route| (route, Matched::Exact)), 0),
-            found => return found,
-        };
-        // A public `/logo` must not take `/logout` from a restricted `/`.
-        let is_restricted = found.is_some_and(|(route, _)| route.options.is_restricted());
-        let applies = |route: &Arc<Route>| {
-            let may_end_within_segment = route.ingress_path.is_string_prefix && !route.path.ends_with('/');
-            may_end_within_segment && is_allowed(route) && (route.options.is_restricted() || !is_restricted)
-        };
-        self.paths.find_string_prefix(path, length, applies).or(found)
-    }
 }
 
 impl Routes {
@@ -198,6 +178,7 @@ impl Routes {
             builder.rules();
             builder.tls();
             builder.login();
+            builder.app_root();
         }
         for (ingress, options) in &others {
             let mut builder = IngressBuilder::new(&mut routes, ingress, options);
@@ -205,7 +186,11 @@ impl Routes {
             builder.widen_patterns();
         }
         canaries.iter().for_each(|(ingress, options)| IngressBuilder::new(&mut routes, ingress, options).canary());
-        others.iter().for_each(|(ingress, options)| IngressBuilder::new(&mut routes, ingress, options).aliases());
+        for (ingress, options) in &others {
+            let mut builder = IngressBuilder::new(&mut routes, ingress, options);
+            builder.aliases();
+            builder.passthrough();
+        }
         routes.order_patterns(&others.iter().map(|(ingress, _)| (&ingress.name, *ingress)).collect());
         routes
     }
@@ -363,12 +348,9 @@ impl IngressBuilder<'_> {
         // The dropped rule may guard more paths than the one that stays.
         if is_same_namespace
             && route.ingress_path.is_string_prefix
-            && route.options.is_restricted()
-            && !route.path.ends_with('/')
             && let Some(existing) = Arc::get_mut(existing)
         {
             existing.ingress_path.is_string_prefix = true;
-            existing.path.clone_from(&route.path);
         }
         // A duplicate, possibly differing in a trailing slash.
         if existing.owner == route.owner && existing.backends().eq(route.backends()) {
@@ -397,13 +379,27 @@ impl IngressBuilder<'_> {
         path: Option<(&HTTPIngressPath, &PathRule)>,
         options: Arc<Options>,
     ) -> Option<Arc<Route>> {
-        let index = self.backend_index(backend, options.protocol);
+        // Plain HTTP requests go to the same port as the TLS connections.
+        let has_tls_port = options.ssl_passthrough && path.is_none_or(|(path, _)| path_text(path) == "/");
+        let index = self.backend_index(backend, options.protocol.or(has_tls_port.then_some(Protocol::Https)));
         if index.is_none() && !options.is_restricted() {
             return None;
         }
-        let is_string_prefix = matches!(path, Some((path, PathRule::Prefix(_))) if path.path_type == "ImplementationSpecific")
-            && (options.is_restricted() || self.ingress.is_for_nginx());
+        if let Some(index) = index.filter(|_| options.is_sticky()) {
+            self.routes.sticky_backends.entry(index).or_insert_with(|| options.clone());
+        }
+        let service = options.error_pages.service.as_ref().map(|name| Name::new(&self.ingress.name.namespace, name));
+        let default_backend = service.map(|service| self.reference(ServicePortRef::first_port(service)));
+        let mut ingress_path = IngressPath { default_backend, ..IngressPath::new(backend, path.map(|(_, rule)| rule)) };
+        if let Some((path, PathRule::Prefix(text))) = path
+            && path.path_type == "ImplementationSpecific"
+        {
+            ingress_path.is_string_prefix = options.is_restricted() && !text.ends_with('/');
+            ingress_path.adds_slash = self.ingress.is_for_nginx();
+        }
         let path = path.map(|(path, _)| path_text(path));
+        let options =
+            if path.is_some_and(patterns::is_acme_challenge) { options.for_acme_challenge() } else { options };
         let rewrite = options.rewrite.clone().filter(|rewrite| path.is_some_and(|path| !rewrite.is_noop(path)));
         Some(Arc::new(Route {
             owner: Owner::ingress(&self.ingress.name),
@@ -414,7 +410,7 @@ impl IngressBuilder<'_> {
             filters: self.filters.clone(),
             weighted_backends: vec![WeightedBackend { backend: index, weight: 1, filters: self.filters.clone() }],
             canary: None,
-            ingress_path: IngressPath { is_string_prefix },
+            ingress_path,
         }))
     }
 
@@ -423,10 +419,13 @@ impl IngressBuilder<'_> {
             self.report("BadBackend", "a backend that is not a Service is not supported".to_owned());
             return None;
         };
-        let backend_refs = ServicePortRef::new(&self.ingress.name.namespace, service, protocol);
-        let backend_index = backend_refs.backend_index(&mut self.routes.backend_refs);
+        Some(self.reference(ServicePortRef::new(&self.ingress.name.namespace, service, protocol)))
+    }
+
+    fn reference(&mut self, port: ServicePortRef) -> usize {
+        let backend_index = port.backend_index(&mut self.routes.backend_refs);
         self.routes.backend_problems.push((backend_index, Problem::new(self.ingress, "NoBackend", "")));
-        Some(backend_index)
+        backend_index
     }
 
     /// A TLS entry without hosts applies to the hosts of the rules.

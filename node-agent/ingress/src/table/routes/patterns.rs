@@ -1,7 +1,9 @@
 //! Decides how an Ingress path is matched. As in ingress-nginx, this depends on the host: once one of its Ingresses
 //! uses regular expressions, all of its paths are case-insensitive patterns that match the start of the request path.
 
-use crate::table::paths::{PathRule, case_insensitive, is_pattern, literal_rank};
+use xebec_model::certificates::acme::CHALLENGE_PATH;
+
+use crate::table::paths::{PathRule, case_insensitive, has_top_level_alternative, is_pattern, literal_rank};
 
 /// Whether and why paths are regular expressions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,4 +28,9 @@ pub(super) fn rule(text: &str, regexes: RegexMode) -> Result<PathRule, regex::Er
         RegexMode::EnabledByHost => (text.to_owned(), format!("(?:{text})|{}", regex::escape(text))),
     };
     case_insensitive(&source).map(|regex| PathRule::Pattern(rank, regex))
+}
+
+/// Whether the path of a rule matches only ACME challenges.
+pub(super) fn is_acme_challenge(text: &str) -> bool {
+    text.starts_with(CHALLENGE_PATH.trim_end_matches('/')) && !has_top_level_alternative(text)
 }

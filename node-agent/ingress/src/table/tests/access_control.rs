@@ -74,7 +74,7 @@ fn general_pattern_does_not_shadow_a_restricted_path() {
 fn restricted_pattern_stays_a_regex_despite_malformed_annotations() {
     let table = site(&[(&[], &["/"]), (&[ALLOWLIST, ("use-regex", "yes")], &["/staff/.*"])]);
     check_access(&table, &[("/staff/x", "guarded")]);
-    let table = site(&[(&[], &["/"]), (&[("rewrite-target", "/a?b=$1")], &["/staff/(.*)"])]);
+    let table = site(&[(&[], &["/"]), (&[("rewrite-target", "/$geoip_city/$1")], &["/staff/(.*)"])]);
     check_access(&table, &[("/staff/x", "closed"), ("/", "open")]);
 }
 
@@ -177,5 +177,25 @@ fn ingress_for_a_private_network_is_not_served_to_everyone() {
         let table = beside_public_root(&json!({key: value}), "/admin");
         assert_eq!(reasons(&table).len(), usize::from(expected == "closed"), "{key}: {value}");
         check_access(&table, &[("/admin", expected)]);
+    }
+}
+
+#[test]
+fn passthrough_is_off_where_it_would_bypass_access_control() {
+    let passthrough = ("ssl-passthrough", "true");
+    let login = ("auth-url", "https://login.example");
+    for (table, expected) in [
+        (site(&[(&[passthrough], &["/"])]), true),
+        (site(&[(&[passthrough, ALLOWLIST], &["/"]), (&[ALLOWLIST], &["/admin"])]), true),
+        (site(&[(&[passthrough], &["/"]), (&[ALLOWLIST], &["/admin"])]), false),
+        (site(&[(&[passthrough, login], &["/"])]), false),
+        (site(&[(&[passthrough], &["/app"]), (&[], &["/"])]), false),
+    ] {
+        let is_stream = |entry_point, host| {
+            matches!(table.route_connection(entry_point, host, &mut |_| 0), ConnectionRoute::Stream(_))
+        };
+        assert_eq!(is_stream(EntryPoint::Https, "a.example"), expected, "{:?}", messages(&table));
+        assert!(!is_stream(EntryPoint::Https, "b.example") && !is_stream(EntryPoint::Http, "a.example"));
+        assert!(expected || reasons(&table) == ["i0 BadPassthrough"]);
     }
 }

@@ -134,3 +134,28 @@ fn passwords_of_another_namespace_are_not_used() {
         [format!("shop/web NoPasswords: the Ingress rejects all requests, because no user can log in: {reason}")]
     );
 }
+
+#[test]
+fn capture_groups_are_substituted() {
+    for (target, expected) in [("$1x$2/$9", "pod1 /xa/"), ("$2", "pod1 /a"), ("/", "pod1 /"), ("/$20", "pod1 /a0")] {
+        let spec = rules_to("a.example", &["/shop(/|$)(.*)"], "a");
+        let table = table(vec![ingress("web", "", &annotations(&[("rewrite-target", target)]), spec)]);
+        check(&table, &[("a.example/shop/a", expected)]);
+    }
+}
+
+#[test]
+fn annotations_that_cannot_take_effect_are_reported() {
+    for (annotation, expected) in [
+        (("x-forwarded-prefix", "/a"), "needs rewrite-target"),
+        (("custom-http-errors", "404"), "needs default-backend"),
+        (("custom-http-errors", "404, 200"), "from 400 to 599"),
+        (("default-backend", "missing"), "Service shop/missing not found"),
+        (("default-backend", "blog/errors"), "in the namespace of the Ingress"),
+        (("upstream-hash-by", "$geoip_city"), "supported variables"),
+    ] {
+        let table = table(vec![ingress("web", "", &annotations(&[annotation]), rules_to("a.example", &["/"], "a"))]);
+        check(&table, &[("a.example/", "pod1")]);
+        assert!(matches!(&messages(&table)[..], [message] if message.contains(expected)), "{:?}", messages(&table));
+    }
+}

@@ -321,3 +321,28 @@ fn changes_to_unreferenced_services_do_not_rebuild_the_table() {
     }
     assert_eq!(apply(service("a", None, &pods(9))), 2);
 }
+
+#[test]
+fn route_matches_decoded_paths_and_rewrites_them_as_sent() {
+    let rule = |prefix: &str| {
+        json!({
+            "matches": [{"path": {"type": "PathPrefix", "value": prefix}}],
+            "filters": [{"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": "/new"}}}],
+            "backendRefs": [{"name": "a", "port": 80}],
+        })
+    };
+    let mut objects = testing::gateway("edge", "", &json!([{"name": "web", "port": 80, "protocol": "HTTP"}]));
+    objects.push(testing::route("HTTPRoute", "web", "edge", &[], &json!([rule("/old"), rule("/my%20files")])));
+    check(
+        &table(objects),
+        &[
+            ("a.example/old/group%2Fproject/%2b%3B", "pod1 /new/group%2Fproject/%2b%3B"),
+            ("a.example//%6Fld/https://b.example//", "pod1 /new/https://b.example//"),
+            ("a.example/old", "pod1 /new"),
+            ("a.example/old%2Fx/y", "pod1 /new/x/y"),
+            ("a.example/old/a%2Fb/../../x", "pod1 /new/x"),
+            ("a.example/x/../old/y", "pod1 /new/y"),
+            ("a.example/my%20files/a%2Fb", "pod1 /new/a%2Fb"),
+        ],
+    );
+}
