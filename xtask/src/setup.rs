@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
-use xebec_integration_tests::artifacts::in_ci;
+use xebec_integration_tests::artifacts::{in_ci, workspace};
 use xebec_integration_tests::clients::Clients;
 use xebec_integration_tests::command;
 
@@ -68,10 +68,25 @@ pub(crate) fn run(yes: bool) -> Result<()> {
 /// Installs the packages for a cluster and, in CI, the tools for the e2e tests.
 pub(crate) fn for_tests(yes: bool) -> Result<()> {
     run(yes)?;
+    unpack_nginx()?;
     if !in_ci() {
         return Ok(());
     }
     install(&E2E_TOOLS, yes)
+}
+
+/// Unpacks the nginx that the ingress proxy is compared with. Installing the package would start a server on port 80.
+fn unpack_nginx() -> Result<()> {
+    let directory = workspace().join("target/nginx");
+    if directory.join("usr/sbin/nginx").exists() || !command::is_installed("apt-get") {
+        return Ok(());
+    }
+    std::fs::create_dir_all(&directory).with_context(|| format!("create {}", directory.display()))?;
+    let script = r#"cd "$0" && rm -f nginx_*.deb && apt-get download nginx && dpkg-deb --extract nginx_*.deb ."#;
+    let unpack = || command::run("sh", &["-c", script, &directory.display().to_string()]);
+    // The package lists may be missing or outdated.
+    unpack().or_else(|_| apt(&["update", "--quiet"]).and_then(|()| unpack())).context("download nginx")?;
+    Ok(())
 }
 
 /// Installs the packages for a cluster and for all steps of the release check.
