@@ -1,4 +1,5 @@
-//! A fake upstream DNS server on a host, which resolves every name to the same address.
+//! A fake upstream DNS server on a host, which resolves every name to the same address. Only names in `arpa` and
+//! `invalid` do not exist.
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::Arc;
@@ -14,6 +15,7 @@ const PORT: u16 = 53;
 /// How often the server thread checks whether it should stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const HEADER_LEN: usize = 12;
+const NXDOMAIN: u8 = 3;
 
 /// Serves queries until it is dropped.
 pub struct FakeUpstreamDns {
@@ -60,8 +62,10 @@ fn answer(socket: &UdpSocket, answer_ip: Ipv4Addr) {
 fn reply(request: &[u8], answer_ip: Ipv4Addr) -> Option<Vec<u8>> {
     let name = request.get(HEADER_LEN..)?.iter().position(|byte| *byte == 0)? + 1;
     let question = request.get(HEADER_LEN..HEADER_LEN + name + 4)?;
-    let is_a_query = question[name..] == [0, 1, 0, 1];
-    let header = [&request[..2], &[0x81, 0x80, 0, 1, 0, u8::from(is_a_query), 0, 0, 0, 0]].concat();
+    let exists = !question[..name].ends_with(b"\x04arpa\0") && !question[..name].ends_with(b"\x07invalid\0");
+    let code = if exists { 0 } else { NXDOMAIN };
+    let is_a_query = exists && question[name..] == [0, 1, 0, 1];
+    let header = [&request[..2], &[0x81, 0x80 | code, 0, 1, 0, u8::from(is_a_query), 0, 0, 0, 0]].concat();
     // The name is a pointer to the first byte after the header. The TTL is one minute.
     let record = [&[0xc0, 0x0c, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4][..], &answer_ip.octets()].concat();
     let answer: &[u8] = if is_a_query { &record } else { &[] };

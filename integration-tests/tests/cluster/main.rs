@@ -80,6 +80,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "node::static_pod", run: node::static_pod::run },
     Scenario { name: "network::service_cidr", run: network::service_cidr::run },
     Scenario { name: "network::cluster_dns", run: network::cluster_dns::run },
+    Scenario { name: "network::coredns_parity", run: network::coredns_parity::run },
     Scenario { name: "network::ingress", run: network::ingress::run },
     Scenario { name: "security::certificate_renewal", run: security::certificate_renewal::run },
     Scenario { name: "security::ca_rotation", run: security::ca_rotation::run },

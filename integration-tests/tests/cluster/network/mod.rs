@@ -1,6 +1,7 @@
 //! Scenarios for networking: Services, DNS, Ingress, Gateway API, NetworkPolicies, IP families, CNI and encryption.
 
 pub(crate) mod cluster_dns;
+pub(crate) mod coredns_parity;
 pub(crate) mod dns_during_agent_restart;
 pub(crate) mod external_cni;
 pub(crate) mod gateway_api;

@@ -42,7 +42,7 @@ pub(super) fn read(packet: &[u8]) -> Result<Message, Option<Vec<u8>>> {
 pub(super) fn question(query: &Query) -> Question {
     let label = |label: &[u8]| String::from_utf8_lossy(label).to_ascii_lowercase();
     let kind = match query.query_type {
-        RecordType::A | RecordType::ANY => QueryType::A,
+        RecordType::A => QueryType::A,
         RecordType::AAAA => QueryType::Aaaa,
         RecordType::CNAME => QueryType::Cname,
         RecordType::NS => QueryType::Ns,
@@ -77,6 +77,14 @@ pub(super) fn reply(request: &Message, code: ResponseCode) -> Message {
         reply.set_edns(edns);
     }
     reply
+}
+
+/// Returns the reply that the name exists, but has no records of the requested type.
+pub(super) fn no_data(request: &Message, zone: (&str, &SoaData)) -> Result<Message, ProtoError> {
+    let mut reply = reply(request, ResponseCode::NoError);
+    reply.metadata.authoritative = true;
+    reply.add_authority(negative_answer_soa(&request.queries[0], zone)?);
+    Ok(reply)
 }
 
 /// Adds the answer to `query`. Returns the CNAME target to resolve next, if the answer is an alias and the query type

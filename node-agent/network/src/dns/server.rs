@@ -273,7 +273,8 @@ impl NameServer {
     }
 
     /// Builds the reply from the cluster's records. Resolvers in pods do not follow CNAMEs themselves, so they are
-    /// followed here.
+    /// followed here. As in CoreDNS, an ExternalName Service exists even if its target does not, and has no records if
+    /// its target is a cluster name without any.
     async fn build_reply(
         &self,
         client: IpAddr,
@@ -283,20 +284,30 @@ impl NameServer {
     ) -> Result<Message, ProtoError> {
         let mut reply = message::reply(request, ResponseCode::NoError);
         let mut query = request.queries[0].clone();
+        let zone = (self.zone.domain.as_str(), authority);
+        let mut is_external_name = false;
         for _ in 0..MAX_CNAME_CHAIN {
             let is_rewritten = matches!(answer, Answer::Rewritten(_));
-            let Some(alias) = message::add(&mut reply, &query, answer, (&self.zone.domain, authority))? else {
+            let Some(alias) = message::add(&mut reply, &query, answer, zone)? else {
+                // Only negative answers have an authority section.
+                if is_external_name && !reply.authorities.is_empty() {
+                    break;
+                }
                 message::rotate_addresses(&mut reply, rand::random::<u16>().into());
                 return Ok(reply);
             };
+            is_external_name |= !is_rewritten;
             query.name = alias;
             answer = self.follow_cname(&query, is_rewritten);
             if let Answer::Elsewhere(servers) = &answer {
                 self.add_upstream_answers(client, &mut reply, query, servers).await?;
+                if is_external_name && reply.response_code == ResponseCode::NXDomain {
+                    reply.metadata.response_code = ResponseCode::NoError;
+                }
                 return Ok(reply);
             }
         }
-        Ok(message::reply(request, ResponseCode::ServFail))
+        message::no_data(request, zone)
     }
 
     async fn add_upstream_answers(

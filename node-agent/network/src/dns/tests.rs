@@ -187,7 +187,9 @@ async fn cluster_names_are_answered_locally_and_others_are_forwarded() {
             RecordType::A,
             r#"NoError ["alias.shop.svc.cluster.local. till.shop.svc.cluster.local.", "till.shop.svc.cluster.local. 10.43.0.9"]"#,
         ),
-        ("ring.shop.svc.cluster.local.", RecordType::A, "ServFail []"),
+        ("ring.shop.svc.cluster.local.", RecordType::A, "NoError [] by cluster.local."),
+        ("alias.shop.svc.cluster.local.", RecordType::AAAA, "NoError [] by cluster.local."),
+        ("till.shop.svc.cluster.local.", RecordType::ANY, "NoError [] by cluster.local."),
     ];
     for (name, kind, expected) in table {
         assert_eq!(summarize(&resolve(server, name, kind).await), expected, "{name} {kind}");
@@ -312,7 +314,9 @@ async fn metrics_match_those_of_coredns() {
     for _ in 0..3 {
         resolve(server, "www.example.com.", RecordType::A).await;
     }
-    resolve(server, "ring.shop.svc.cluster.local.", RecordType::NAPTR).await;
+    let without_upstream = "corp.example {\n forward . 127.0.0.1 {\n except a.corp.example\n }\n}";
+    names.write().set_corefile(Corefile::parse([("corp.server", without_upstream)]));
+    resolve(server, "a.corp.example.", RecordType::NAPTR).await;
     let mut stream = TcpStream::connect(server).await.unwrap();
     resolve_over_tcp(server, &mut stream, "till.shop.svc.cluster.local.", RecordType::A).await;
     let metrics = names.metrics().to_string();

@@ -1,4 +1,5 @@
-//! Computes the answer to a DNS query.
+//! Computes the answer to a DNS query. Where the specification is silent, the answer is the one that CoreDNS gives; the
+//! scenario `network::coredns_parity` compares the two.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
@@ -7,18 +8,18 @@ use ipnetwork::Ipv4Network;
 use xebec_corefile::Upstream;
 
 use super::names::Names;
+use super::node_local::CLUSTER_DNS;
 use super::service::{Service, Target, parse_dashed_address};
-use crate::network::service::{Port, ServiceName};
+use crate::network::service::{Endpoint, Port, ServiceName};
 
 /// The version of the Kubernetes DNS specification that is implemented.
 const SPEC_VERSION: &str = "1.1.0";
-/// The weights of the SRV records in one answer add up to about this.
+/// The weight of each SRV record is this, divided by the number of address and port pairs in the answer.
 const TOTAL_SRV_WEIGHT: usize = 100;
 
 /// The record type of a query. Cluster names have no records of other types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryType {
-    /// IPv4 addresses. Also used for ANY queries.
     A,
     Aaaa,
     Cname,
@@ -96,11 +97,6 @@ impl Answer {
         Answer::Records { answers, additionals: Vec::new() }
     }
 
-    /// Answers for a name with a single record, of type `record_type`.
-    fn single_record(record_type: QueryType, kind: QueryType, data: RecordData) -> Answer {
-        Answer::with_records(if record_type == kind { vec![data] } else { Vec::new() })
-    }
-
     fn addresses(kind: QueryType, addresses: impl IntoIterator<Item = IpAddr>) -> Answer {
         let kind_of = |address: &IpAddr| if address.is_ipv4() { QueryType::A } else { QueryType::Aaaa };
         Answer::with_records(
@@ -154,13 +150,15 @@ impl Zone {
         }
         Some(match below {
             [] if kind == QueryType::Soa => Answer::with_records(vec![RecordData::Soa(self.authority(names))]),
-            [] => Answer::single_record(QueryType::Ns, kind, RecordData::Ns(self.server())),
-            ["dns-version"] => Answer::single_record(QueryType::Txt, kind, RecordData::Txt(SPEC_VERSION)),
-            ["ns", "dns"] => Answer::addresses(kind, names.servers()),
-            ["dns" | "svc" | "pod"] | [_, "pod"] => Answer::with_records(Vec::new()),
-            [namespace, "svc"] if names.has_namespace(namespace) => Answer::with_records(Vec::new()),
-            [address, _, "pod"] => {
-                parse_dashed_address(address).map_or(Answer::NoName, |address| Answer::addresses(kind, [address]))
+            _ if kind == QueryType::Soa => Answer::with_records(Vec::new()),
+            [] if kind == QueryType::Ns => self.name_servers(names),
+            ["dns-version"] if kind == QueryType::Txt => Answer::with_records(vec![RecordData::Txt(SPEC_VERSION)]),
+            [] | [_] | [_, _] if kind == QueryType::Txt => Answer::NoName,
+            ["ns", "dns"] if kind != QueryType::Ptr => Answer::addresses(kind, names.servers()),
+            [] | ["svc" | "pod"] => Answer::with_records(Vec::new()),
+            [namespace, "svc" | "pod"] if names.has_namespace(namespace) => Answer::with_records(Vec::new()),
+            [ignored @ .., label, namespace, "pod"] if ignored.len() <= 2 => {
+                self.answer_for_pod(label, namespace, kind)
             }
             [host @ .., name, namespace, "svc"] => match names.service(namespace, name) {
                 Some(service) => self.answer_for_service(service, &format!("{name}.{namespace}.svc"), host, kind),
@@ -184,60 +182,49 @@ impl Zone {
         format!("ns.dns.{}", self.domain)
     }
 
-    /// Answers for a name under a Service. `below` holds the labels before the Service's name.
-    fn answer_for_service(&self, service: &Service, name: &str, below: &[&str], kind: QueryType) -> Answer {
-        match below {
-            [] => self.answer_for_service_name(service, name, kind),
-            [protocol] if protocol.starts_with('_') => match ports(service, None, protocol).next() {
-                Some(_) => Answer::with_records(Vec::new()),
-                None => Answer::NoName,
-            },
-            [host] => match service.resolve_host(host) {
-                none if none.is_empty() => Answer::NoName,
-                addresses => Answer::addresses(kind, addresses),
-            },
-            [port, protocol] => match ports(service, Some(*port), protocol).collect::<Vec<_>>() {
-                none if none.is_empty() => Answer::NoName,
-                ports if kind == QueryType::Srv => self.srv_records(service, name, ports.into_iter()),
-                _ => Answer::with_records(Vec::new()),
-            },
-            _ => Answer::NoName,
-        }
+    fn name_servers(&self, names: &Names) -> Answer {
+        let (namespace, name) = CLUSTER_DNS;
+        let server = format!("{name}.{namespace}.svc.{}", self.domain);
+        let additionals = names.servers().into_iter().map(|address| (server.clone(), address)).collect();
+        Answer::Records { answers: vec![RecordData::Ns(server)], additionals }
     }
 
-    fn answer_for_service_name(&self, service: &Service, name: &str, kind: QueryType) -> Answer {
-        match &service.target {
-            Target::Name(other) => {
-                Answer::with_records(vec![RecordData::Cname(other.trim_end_matches('.').to_owned())])
+    fn answer_for_pod(&self, label: &str, namespace: &str, kind: QueryType) -> Answer {
+        match parse_dashed_address(label) {
+            Some(address) if kind == QueryType::Srv => {
+                srv_records(&[Endpoint { address, port: 0 }], |_| format!("{label}.{namespace}.pod.{}", self.domain))
             }
-            _ if kind == QueryType::Srv => self.srv_records(service, name, service.ports.iter()),
-            Target::Endpoints => Answer::addresses(kind, service.endpoints()),
-            target => Answer::addresses(kind, target.addresses()),
+            Some(address) => Answer::addresses(kind, [address]),
+            None => Answer::NoName,
         }
     }
 
-    /// Returns the SRV records for these ports of a Service, and the addresses of their targets.
-    fn srv_records<'a>(&self, service: &Service, name: &str, ports: impl Iterator<Item = &'a Port>) -> Answer {
-        let name = format!("{name}.{}", self.domain);
-        let cluster_ips = service.target.addresses();
-        let targets: Vec<(u16, String, Vec<IpAddr>)> = if cluster_ips.is_empty() {
-            let endpoints = ports.flat_map(|port| &port.endpoints);
-            let host = |address| format!("{}.{name}", host_label(service, address));
-            endpoints.map(|endpoint| (endpoint.port, host(endpoint.address), vec![endpoint.address])).collect()
-        } else {
-            ports.map(|port| (port.port, name.clone(), cluster_ips.clone())).collect()
+    /// Answers for a name under a Service. `below` holds the labels before the Service's name. A name without an
+    /// address does not exist.
+    fn answer_for_service(&self, service: &Service, name: &str, below: &[&str], kind: QueryType) -> Answer {
+        let addresses: BTreeSet<IpAddr> = match (below, &service.target) {
+            ([], Target::Name(other)) => return answer_for_external_name(other, kind),
+            ([], Target::Endpoints) => service.endpoints(),
+            ([], target) => target.addresses().into_iter().collect(),
+            ([host], _) => service.resolve_host(host).into_iter().collect(),
+            ([_, _], _) => srv_targets(service, below).iter().map(|target| target.address).collect(),
+            _ => return Answer::NoName,
         };
-        let hosts = targets.iter().flat_map(|(_, target, target_addresses)| {
-            target_addresses.iter().map(move |address| (target.clone(), *address))
-        });
-        let additionals: BTreeSet<(String, IpAddr)> = hosts.collect();
-        // A named dual-stack host gets only one record.
-        let mut seen = BTreeSet::new();
-        let answers = targets.into_iter().map(|(port, target, _)| (port, target));
-        let answers: Vec<(u16, String)> = answers.filter(|target| seen.insert(target.clone())).collect();
-        let weight = u16::try_from(TOTAL_SRV_WEIGHT / answers.len().max(1)).unwrap_or_default().max(1);
-        let answers = answers.into_iter().map(|(port, target)| RecordData::Srv { weight, port, target }).collect();
-        Answer::Records { answers, additionals: additionals.into_iter().collect() }
+        if addresses.is_empty() {
+            return Answer::NoName;
+        }
+        if kind != QueryType::Srv {
+            return Answer::addresses(kind, addresses);
+        }
+        let mut targets = srv_targets(service, below);
+        targets.retain(|target| addresses.contains(&target.address));
+        srv_records(&targets, |address| {
+            if refers_to_endpoints(service, below) {
+                format!("{}.{name}.{}", host_label(service, address), self.domain)
+            } else {
+                format!("{name}.{}", self.domain)
+            }
+        })
     }
 
     /// Answers a reverse lookup. An unused address in the cluster's ranges does not exist; any other unknown address
@@ -254,10 +241,10 @@ impl Zone {
             (false, ..) if kind == QueryType::Ptr => {
                 Some(Answer::with_records(records.into_iter().map(|(_, name)| RecordData::Ptr(name)).collect()))
             }
-            (false, ..) => Some(Answer::with_records(Vec::new())),
-            (true, true, None) => Some(Answer::NotYet),
-            (true, true, Some(_)) => Some(Answer::NoName),
-            (true, false, _) => None,
+            (_, true, None) => Some(Answer::NotYet),
+            (false, ..) | (_, true, _) if kind == QueryType::Soa => Some(Answer::with_records(Vec::new())),
+            (_, true, Some(_)) => Some(Answer::NoName),
+            (_, false, _) => None,
         }
     }
 
@@ -278,18 +265,64 @@ impl Zone {
     }
 }
 
-/// Returns the named ports that match a protocol label such as `_tcp` and an optional port label such as `_http`.
-fn ports<'a>(service: &'a Service, name: Option<&'a str>, protocol: &'a str) -> impl Iterator<Item = &'a Port> {
-    let is_match = move |port: &&Port| {
-        let named = name.is_none_or(|name| name.strip_prefix('_') == Some(port.name.as_str()));
-        named && !port.name.is_empty() && protocol.strip_prefix('_') == Some(port.protocol.lower_case())
-    };
-    service.ports.iter().filter(is_match)
+/// An IP address is not a valid external name.
+fn answer_for_external_name(target: &str, kind: QueryType) -> Answer {
+    match kind {
+        _ if target.parse::<IpAddr>().is_ok() => Answer::NoName,
+        QueryType::A | QueryType::Aaaa | QueryType::Cname => {
+            Answer::with_records(vec![RecordData::Cname(target.trim_end_matches('.').to_owned())])
+        }
+        _ => Answer::with_records(Vec::new()),
+    }
+}
+
+/// Whether the name with the labels `below` a Service stands for endpoints, rather than for cluster IPs.
+fn refers_to_endpoints(service: &Service, below: &[&str]) -> bool {
+    service.target == Target::Endpoints || below.len() == 1
+}
+
+/// Returns the addresses and port numbers behind the ports that the labels `below` a Service select.
+fn srv_targets(service: &Service, below: &[&str]) -> Vec<Endpoint> {
+    let ports = service.ports.iter().filter(|port| selects_port(below, port));
+    if refers_to_endpoints(service, below) {
+        return ports.flat_map(|port| &port.endpoints).copied().collect();
+    }
+    let cluster_ips = service.target.addresses();
+    ports.flat_map(|port| cluster_ips.iter().map(|address| Endpoint { address: *address, port: port.port })).collect()
+}
+
+/// Only a pair of labels such as `_http._tcp` excludes ports. The underscores are optional, and a lone one matches all.
+fn selects_port(below: &[&str], port: &Port) -> bool {
+    let [name, protocol] = below else { return true };
+    let is_match = |label: &str, value: &str| label == "_" || label.strip_prefix('_').unwrap_or(label) == value;
+    is_match(name, &port.name) && is_match(protocol, port.protocol.lower_case())
+}
+
+/// Returns the SRV records for these targets, and the addresses of their names.
+fn srv_records(targets: &[Endpoint], name_of: impl Fn(IpAddr) -> String) -> Answer {
+    let weight = u16::try_from(TOTAL_SRV_WEIGHT / targets.len().max(1)).unwrap_or_default().max(1);
+    let mut answers = Vec::new();
+    let mut additionals = BTreeSet::new();
+    let mut seen = BTreeSet::new();
+    for &Endpoint { address, port } in targets {
+        let target = name_of(address);
+        additionals.insert((target.clone(), address));
+        // A named dual-stack host gets only one record.
+        if seen.insert((port, target.clone())) {
+            answers.push(RecordData::Srv { weight, port, target });
+        }
+    }
+    Answer::Records { answers, additionals: additionals.into_iter().collect() }
 }
 
 /// Returns an endpoint's label under its Service: its host name, or its address with dashes.
 fn host_label(service: &Service, address: IpAddr) -> String {
-    service.hostname(address).map_or_else(|| address.to_string().replace(['.', ':'], "-"), str::to_owned)
+    if let Some(hostname) = service.hostname(address) {
+        return hostname.to_owned();
+    }
+    let dashed = address.to_string().replace(['.', ':'], "-");
+    // A host name may not end with a dash.
+    if dashed.ends_with('-') { dashed + "0" } else { dashed }
 }
 
 /// Parses a reverse lookup name such as `5.0.42.10.in-addr.arpa`, or its IPv6 form under `ip6.arpa`.

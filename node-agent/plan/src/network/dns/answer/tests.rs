@@ -107,8 +107,8 @@ fn cluster_ip_services_have_address_and_srv_records() {
             _http._tcp.till.shop.svc.cluster.local Srv: [SRV 0 100 80 till.shop.svc.cluster.local] (till.shop.svc.cluster.local A 10.43.0.9)
             till.shop.svc.cluster.local Srv: [SRV 0 50 80 till.shop.svc.cluster.local, SRV 0 50 99 till.shop.svc.cluster.local] (till.shop.svc.cluster.local A 10.43.0.9)
             _http._udp.till.shop.svc.cluster.local Srv: NoName
-            _http._tcp.till.shop.svc.cluster.local A: []
-            _tcp.till.shop.svc.cluster.local A: []
+            _http._tcp.till.shop.svc.cluster.local A: [A 10.43.0.9]
+            _tcp.till.shop.svc.cluster.local A: NoName
             _udp.till.shop.svc.cluster.local A: NoName
             10-42-1-5.till.shop.svc.cluster.local A: [A 10.42.1.5]
             10-42-1-6.till.shop.svc.cluster.local A: NoName
@@ -128,6 +128,11 @@ fn headless_services_resolve_to_their_hosts() {
             (QueryType::A, "peers.shop.svc.cluster.local"),
             (QueryType::A, "10-42-1-9.peers.shop.svc.cluster.local"),
             (QueryType::A, "podless.shop.svc.cluster.local"),
+            (QueryType::Srv, "podless.shop.svc.cluster.local"),
+            (QueryType::Soa, "podless.shop.svc.cluster.local"),
+            (QueryType::Srv, "peers.shop.svc.cluster.local"),
+            (QueryType::Srv, "db-0.db.shop.svc.cluster.local"),
+            (QueryType::A, "sql.tcp.db.shop.svc.cluster.local"),
         ],
         expect![[r#"
             db.shop.svc.cluster.local A: [A 10.42.1.7, A 10.42.2.8]
@@ -137,7 +142,12 @@ fn headless_services_resolve_to_their_hosts() {
             _sql._tcp.db.shop.svc.cluster.local Srv: [SRV 0 50 5433 db-0.db.shop.svc.cluster.local, SRV 0 50 5433 db-1.db.shop.svc.cluster.local] (db-0.db.shop.svc.cluster.local A 10.42.1.7) (db-1.db.shop.svc.cluster.local A 10.42.2.8)
             peers.shop.svc.cluster.local A: [A 10.42.1.9, A 192.0.2.7]
             10-42-1-9.peers.shop.svc.cluster.local A: [A 10.42.1.9]
-            podless.shop.svc.cluster.local A: []
+            podless.shop.svc.cluster.local A: NoName
+            podless.shop.svc.cluster.local Srv: NoName
+            podless.shop.svc.cluster.local Soa: []
+            peers.shop.svc.cluster.local Srv: []
+            db-0.db.shop.svc.cluster.local Srv: [SRV 0 100 5433 db-0.db.shop.svc.cluster.local] (db-0.db.shop.svc.cluster.local A 10.42.1.7)
+            sql.tcp.db.shop.svc.cluster.local A: [A 10.42.1.7, A 10.42.2.8]
         "#]],
     );
 }
@@ -155,6 +165,12 @@ fn external_name_pod_and_zone_records_are_answered() {
             (QueryType::Ns, "cluster.local"),
             (QueryType::A, "ns.dns.cluster.local"),
             (QueryType::A, "shop.svc.cluster.local"),
+            (QueryType::Txt, "shop.svc.cluster.local"),
+            (QueryType::A, "dns.cluster.local"),
+            (QueryType::A, "dns-version.cluster.local"),
+            (QueryType::A, "other.pod.cluster.local"),
+            (QueryType::Srv, "10-42-1-5.shop.pod.cluster.local"),
+            (QueryType::Srv, "bank.shop.svc.cluster.local"),
         ],
         expect![[r#"
             bank.shop.svc.cluster.local A: [CNAME Bank.example.com]
@@ -163,9 +179,15 @@ fn external_name_pod_and_zone_records_are_answered() {
             till.shop.pod.cluster.local A: NoName
             dns-version.cluster.local Txt: [TXT "1.1.0"]
             cluster.local Soa: [SOA ns.dns.cluster.local hostmaster.cluster.local 7]
-            cluster.local Ns: [NS ns.dns.cluster.local]
+            cluster.local Ns: [NS kube-dns.kube-system.svc.cluster.local] (kube-dns.kube-system.svc.cluster.local A 10.43.0.10)
             ns.dns.cluster.local A: [A 10.43.0.10]
             shop.svc.cluster.local A: []
+            shop.svc.cluster.local Txt: NoName
+            dns.cluster.local A: NoName
+            dns-version.cluster.local A: NoName
+            other.pod.cluster.local A: NoName
+            10-42-1-5.shop.pod.cluster.local Srv: [SRV 0 100 0 10-42-1-5.shop.pod.cluster.local] (10-42-1-5.shop.pod.cluster.local A 10.42.1.5)
+            bank.shop.svc.cluster.local Srv: []
         "#]],
     );
 }
@@ -186,7 +208,7 @@ fn reverse_lookups_return_ptr_records() {
             9.0.43.10.in-addr.arpa Ptr: [PTR till.shop.svc.cluster.local]
             7.1.42.10.in-addr.arpa Ptr: [PTR db-0.db.shop.svc.cluster.local]
             5.1.42.10.in-addr.arpa Ptr: [PTR 10-42-1-5.till.shop.svc.cluster.local]
-            7.1.42.10.in-addr.arpa A: []
+            7.1.42.10.in-addr.arpa A: NoName
             99.1.42.10.in-addr.arpa Ptr: NoName
             7.2.0.192.in-addr.arpa Ptr: [PTR 192-0-2-7.peers.shop.svc.cluster.local]
             1.2.0.192.in-addr.arpa Ptr: Elsewhere([])
@@ -252,7 +274,7 @@ fn dual_stack_names_have_a_and_aaaa_records() {
     check(QueryType::Aaaa, "fd00-42--a2a-105.till.shop.svc.cluster.local", "[AAAA fd00:42::a2a:105]");
     check(QueryType::Aaaa, "fd00-42--5.shop.pod.cluster.local", "[AAAA fd00:42::5]");
     let db = "db-0.db.shop.svc.cluster.local";
-    let both = format!("[SRV 0 100 5433 {db}] ({db} A 10.42.1.7) ({db} AAAA fd00:42::a2a:107)");
+    let both = format!("[SRV 0 50 5433 {db}] ({db} A 10.42.1.7) ({db} AAAA fd00:42::a2a:107)");
     check(QueryType::Srv, "_sql._tcp.db.shop.svc.cluster.local", &both);
     check(QueryType::Ptr, &reverse("fd00:43::9"), "[PTR till.shop.svc.cluster.local]");
     check(QueryType::Ptr, &reverse("fd00:42::a2a:107"), "[PTR db-0.db.shop.svc.cluster.local]");
