@@ -11,6 +11,7 @@ use super::template::Variables;
 
 #[derive(Debug, Default)]
 pub(crate) struct IngressPath {
+    pub(super) host: String,
     /// Whether `/a` also matches `/ab`, as in Traefik and plain nginx. Set only for access-restricted rules.
     pub(super) is_string_prefix: bool,
     /// Whether the path `/a/` redirects `/a`, as in ingress-nginx.
@@ -25,11 +26,12 @@ pub(crate) struct IngressPath {
 }
 
 impl IngressPath {
-    pub(super) fn new(backend: &IngressBackend, rule: Option<&PathRule>) -> IngressPath {
+    pub(super) fn new(host: &str, backend: &IngressBackend, rule: Option<&PathRule>) -> IngressPath {
         let service = backend.service.clone().unwrap_or_default();
         let port = service.port.unwrap_or_default();
         IngressPath {
             pattern: if let Some(PathRule::Pattern(_, regex)) = rule { Some(regex.clone()) } else { None },
+            host: host.to_owned(),
             service_name: service.name,
             service_port: port.number.map(|number| number.to_string()).or(port.name).unwrap_or_default(),
             ..IngressPath::default()

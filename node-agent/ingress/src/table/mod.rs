@@ -306,6 +306,12 @@ impl Table {
         self.backends.get(route.ingress_path.default_backend?).filter(|backend| backend.has_targets()).cloned()
     }
 
+    /// Returns the backend for the error pages of a route of this table, if it has any.
+    pub(crate) fn error_backend(&self, route: &Route) -> Option<Arc<Backend>> {
+        let global = || self.backends.get(self.routes.global_error_backend(&route.owner.name.namespace)?).cloned();
+        route.options.error_pages.is_enabled().then(|| self.default_backend(route).or_else(global))?
+    }
+
     /// Returns the certificate for a host. Without a host name, returns one that applies to all hosts.
     pub fn certificate(&self, entry_point: EntryPoint, host: Option<&str>) -> Option<Arc<CertifiedKey>> {
         let host = host.unwrap_or_default();

@@ -40,6 +40,9 @@ enum Variable {
     Group(usize),
     Method,
     ClientAddress,
+    /// The host of the rule, even for a request to an alias.
+    ServerName,
+    ServerPort,
     Header(HeaderName),
     Cookie(String),
     Parameter(String),
@@ -88,6 +91,9 @@ impl Variable {
             "is_args" => Variable::QuestionMark,
             "request_method" => Variable::Method,
             "remote_addr" | "binary_remote_addr" => Variable::ClientAddress,
+            "server_name" => Variable::ServerName,
+            "server_port" => Variable::ServerPort,
+            "req_id" | "request_id" => Variable::Header(HeaderName::from_static("x-request-id")),
             "namespace" => Variable::Namespace,
             "ingress_name" => Variable::IngressName,
             "service_name" => Variable::ServiceName,
@@ -125,6 +131,8 @@ impl Variable {
                 let mut pairs = query?.split('&').filter_map(|pair| pair.split_once('='));
                 pairs.find(|(key, _)| key.eq_ignore_ascii_case(name))?.1.into()
             }
+            Variable::ServerName => route?.ingress_path.host.as_str().into(),
+            Variable::ServerPort => if url.is_secure { "443" } else { "80" }.into(),
             Variable::Namespace => route?.owner.name.namespace.as_str().into(),
             Variable::IngressName => route?.owner.name.name.as_str().into(),
             Variable::ServiceName => route?.ingress_path.service_name.as_str().into(),

@@ -1,4 +1,4 @@
-//! Replaces error responses with pages from the Service named by `default-backend`.
+//! Replaces error responses with pages from a default backend (`custom-http-errors`).
 
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, IF_MODIFIED_SINCE, IF_NONE_MATCH, RANGE, WWW_AUTHENTICATE};
 use http::request::Parts;
@@ -52,7 +52,7 @@ impl Exchange {
         let Exchange { shared, client, .. } = self;
         let route = &routed.resolved.route;
         let admitted = shared.admission.take_shares(route, client.address).ok()?;
-        let backend = &shared.resolve(routed.default_backend.as_ref()?, route).await;
+        let backend = &shared.resolve(routed.error_backend.as_ref()?, route).await;
         let is_http2 = is_http2(backend.protocol);
         headers::prepare_request(&mut parts.headers, *client, &routed.target.authority, is_http2);
         drop_unchecked_headers(&mut parts.headers, route);

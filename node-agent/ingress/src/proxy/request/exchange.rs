@@ -40,7 +40,8 @@ pub(in crate::proxy) struct Exchange {
 pub(super) struct RoutedRequest {
     pub(super) target: RequestTarget,
     pub(super) resolved: ResolvedRoute,
-    pub(super) default_backend: Option<Arc<Backend>>,
+    default_backend: Option<Arc<Backend>>,
+    pub(super) error_backend: Option<Arc<Backend>>,
     /// The options that choose the pod.
     sticky: Option<Arc<Options>>,
 }
@@ -125,8 +126,13 @@ impl Exchange {
         let variables = target.variables(parts, self.client, None);
         let table = self.shared.table.load();
         let resolved = table.find_with(&query, variables, &mut random_below).ok_or(Rejection::NoRule)?;
-        let default_backend = table.default_backend(&resolved.route);
-        Ok(RoutedRequest { sticky: table.sticky_options(&resolved.route), default_backend, resolved, target })
+        Ok(RoutedRequest {
+            sticky: table.sticky_options(&resolved.route),
+            default_backend: table.default_backend(&resolved.route),
+            error_backend: table.error_backend(&resolved.route),
+            resolved,
+            target,
+        })
     }
 
     async fn respond(
@@ -135,9 +141,7 @@ impl Exchange {
         body: Upload,
         routed: &RoutedRequest,
     ) -> Result<Response<Download>, Rejection> {
-        let has_error_pages =
-            routed.default_backend.is_some() && routed.resolved.route.options.error_pages.is_enabled();
-        let original = has_error_pages.then(|| Box::new(parts.clone()));
+        let original = routed.error_backend.is_some().then(|| Box::new(parts.clone()));
         let mut reply =
             self.forward(parts, body, routed).await.unwrap_or_else(|rejection| Reply::Own(rejection.response()));
         if let Some(original) = original {

@@ -40,7 +40,7 @@ impl CorsOptions {
                 let (valid, invalid): (Vec<String>, Vec<String>) =
                     list(&value.to_ascii_lowercase()).into_iter().partition(|entry| is_origin(entry));
                 cors.allow_origins = valid;
-                if !invalid.is_empty() {
+                if !invalid.is_empty() || cors.allow_origins.is_empty() {
                     return Err(ValueError::Expected(
                         "* or a comma-separated list of origins such as https://*.shop.example",
                     ));

@@ -217,10 +217,6 @@ pub(super) fn read(annotations: &StringMap) -> (Options, Vec<(&'static str, Stri
     // Matched literally, an access-restricted pattern would match nothing, and its requests would fall through to
     // another rule.
     options.use_regex |= may_use_regex && options.is_restricted();
-    if options.error_pages.is_enabled() && options.error_pages.service.is_none() {
-        problems
-            .push(("BadAnnotation", format!("{NGINX_PREFIX}custom-http-errors needs default-backend: it is ignored")));
-    }
     if options.forwarded_prefix.is_some() && options.rewrite.is_none() {
         problems
             .push(("BadAnnotation", format!("{NGINX_PREFIX}x-forwarded-prefix needs rewrite-target: it is ignored")));
@@ -276,7 +272,10 @@ fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError>
         "proxy-send-timeout" => options.send_timeout = seconds(value)?,
         "proxy-read-timeout" => options.read_timeout = seconds(value)?,
         "backend-protocol" => options.protocol = protocol(value)?,
+        // Annotations are read in alphabetical order, and the newer name takes precedence.
+        "whitelist-source-range" if options.sources.is_some() => {}
         "whitelist-source-range" | "allowlist-source-range" => options.sources = Some(ranges(value)?),
+        "x-forwarded-prefix" if value.is_empty() => {}
         "x-forwarded-prefix" => options.forwarded_prefix = Some(template(value)?),
         "upstream-vhost" if value.contains('$') => options.upstream_host_template = Some(template(value)?),
         "upstream-vhost" => options.upstream_host = Some(host(value)?),
@@ -287,6 +286,8 @@ fn set(options: &mut Options, name: &str, value: &str) -> Result<(), ValueError>
             options.error_pages.set(name, value)?
         }
         name if name.starts_with("upstream-hash-by") => options.hashing.set(name, value)?,
+        // The proxy always behaves like this.
+        "preserve-trailing-slash" | "auth-always-set-cookie" if boolean(value)? => {}
         // These values turn the protection off.
         "enable-global-auth" | "enable-modsecurity" if !boolean(value)? => {}
         "auth-tls-verify-client" if value == "off" => {}

@@ -18,7 +18,7 @@ impl IngressBuilder<'_> {
                 Ok(_) => continue,
                 Err(_) => (PathRule::covering(text), options.failing_closed()),
             };
-            let route = self.route(&path.backend, Some((path, &rule)), options);
+            let route = self.route(&host, &path.backend, Some((path, &rule)), options);
             let routes = self.routes.hosts.entry(host).or_default().paths.rules_mut(&rule);
             if routes.is_empty() {
                 routes.extend(route);
@@ -48,7 +48,7 @@ impl IngressBuilder<'_> {
                 None
             };
             let Some(rule) = rule else { continue };
-            let route = self.route(&path.backend, Some((path, &rule)), options);
+            let route = self.route(&host, &path.backend, Some((path, &rule)), options);
             self.routes.hosts.entry(host).or_default().paths.rules_mut(&rule).extend(route);
         }
     }

@@ -2,6 +2,7 @@
 
 mod aliases;
 mod canary;
+mod error_pages;
 mod guards;
 mod host_rules;
 mod hosts;
@@ -190,6 +191,7 @@ impl Routes {
             let mut builder = IngressBuilder::new(&mut routes, ingress, options);
             builder.aliases();
             builder.passthrough();
+            builder.check_error_pages();
         }
         routes.order_patterns(&others.iter().map(|(ingress, _)| (&ingress.name, *ingress)).collect());
         routes
@@ -262,7 +264,7 @@ impl IngressBuilder<'_> {
     fn rules(&mut self) {
         let ingress = self.ingress;
         let default = ingress.spec.default_backend.as_ref();
-        let fallback = default.and_then(|backend| self.route(backend, None, self.options.clone()));
+        let fallback = default.and_then(|backend| self.route("", backend, None, self.options.clone()));
         if ingress.spec.rules.as_deref().unwrap_or_default().is_empty() {
             self.routes.fallback = self.routes.fallback.take().or(fallback);
             return;
@@ -270,7 +272,7 @@ impl IngressBuilder<'_> {
         self.routes.unknown_host_fallback = self.routes.unknown_host_fallback.take().or(fallback);
         for (name, _) in ingress.rules(&self.routes.access) {
             let options = self.options_for(&name);
-            let fallback = default.and_then(|backend| self.route(backend, None, options));
+            let fallback = default.and_then(|backend| self.route(&name, backend, None, options));
             let host = self.routes.hosts.entry(name).or_default();
             host.fallback = host.fallback.take().or(fallback);
             host.namespaces.insert(ingress.name.namespace.clone());
@@ -336,7 +338,7 @@ impl IngressBuilder<'_> {
                 );
             }
         };
-        if let Some(route) = self.route(&path.backend, Some((path, &rule)), options) {
+        if let Some(route) = self.route(host, &path.backend, Some((path, &rule)), options) {
             self.insert(host, &rule, route, &host_path);
         }
     }
@@ -375,10 +377,13 @@ impl IngressBuilder<'_> {
     /// even without a valid backend.
     fn route(
         &mut self,
+        host: &str,
         backend: &IngressBackend,
         path: Option<(&HTTPIngressPath, &PathRule)>,
         options: Arc<Options>,
     ) -> Option<Arc<Route>> {
+        let is_acme_challenge = path.is_some_and(|(path, _)| patterns::is_acme_challenge(path_text(path)));
+        let options = if is_acme_challenge { options.for_acme_challenge() } else { options };
         // Plain HTTP requests go to the same port as the TLS connections.
         let has_tls_port = options.ssl_passthrough && path.is_none_or(|(path, _)| path_text(path) == "/");
         let index = self.backend_index(backend, options.protocol.or(has_tls_port.then_some(Protocol::Https)));
@@ -390,7 +395,8 @@ impl IngressBuilder<'_> {
         }
         let service = options.error_pages.service.as_ref().map(|name| Name::new(&self.ingress.name.namespace, name));
         let default_backend = service.map(|service| self.reference(ServicePortRef::first_port(service)));
-        let mut ingress_path = IngressPath { default_backend, ..IngressPath::new(backend, path.map(|(_, rule)| rule)) };
+        let mut ingress_path =
+            IngressPath { default_backend, ..IngressPath::new(host, backend, path.map(|(_, rule)| rule)) };
         if let Some((path, PathRule::Prefix(text))) = path
             && path.path_type == "ImplementationSpecific"
         {
@@ -398,8 +404,6 @@ impl IngressBuilder<'_> {
             ingress_path.adds_slash = self.ingress.is_for_nginx();
         }
         let path = path.map(|(path, _)| path_text(path));
-        let options =
-            if path.is_some_and(patterns::is_acme_challenge) { options.for_acme_challenge() } else { options };
         let rewrite = options.rewrite.clone().filter(|rewrite| path.is_some_and(|path| !rewrite.is_noop(path)));
         Some(Arc::new(Route {
             owner: Owner::ingress(&self.ingress.name),

@@ -152,10 +152,33 @@ fn annotations_that_cannot_take_effect_are_reported() {
         (("custom-http-errors", "404, 200"), "from 400 to 599"),
         (("default-backend", "missing"), "Service shop/missing not found"),
         (("default-backend", "blog/errors"), "in the namespace of the Ingress"),
+        (("cors-allow-origin", " "), "list of origins"),
         (("upstream-hash-by", "$geoip_city"), "supported variables"),
     ] {
         let table = table(vec![ingress("web", "", &annotations(&[annotation]), rules_to("a.example", &["/"], "a"))]);
         check(&table, &[("a.example/", "pod1")]);
         assert!(matches!(&messages(&table)[..], [message] if message.contains(expected)), "{:?}", messages(&table));
+    }
+}
+
+#[test]
+fn default_backend_can_have_a_canary() {
+    let canary = annotations(&[("canary", "true"), ("canary-weight", "100")]);
+    let table = table(vec![
+        ingress("first", "1", &json!({}), json!({"defaultBackend": backend("a")})),
+        ingress("canary", "2", &canary, json!({"defaultBackend": backend("b")})),
+    ]);
+    check(&table, &[("a.example/", "pod2")]);
+}
+
+#[test]
+fn error_pages_come_from_the_global_default_backend_unless_another_tenant_owns_it() {
+    for (namespace, expected) in [("shop", true), ("kube-system", true), ("blog", false)] {
+        let global = ingress("errors", "", &json!({}), json!({"defaultBackend": backend("b")}));
+        let web =
+            ingress("web", "", &annotations(&[("custom-http-errors", "404")]), rules_to("a.example", &["/"], "a"));
+        let table = table(vec![web, testing::in_namespace(global, namespace)]);
+        let route = find(&table, EntryPoint::Http, &get("a.example/")).unwrap().route;
+        assert_eq!(table.error_backend(&route).is_some(), expected, "{namespace}");
     }
 }
