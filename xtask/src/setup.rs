@@ -24,7 +24,7 @@ const PACKAGES: [Package; 16] = [
     ("iproute2", "creates test hosts as network namespaces"),
     ("iptables", "loads the host firewalls that pod traffic must pass"),
     ("nftables", "routes Service traffic to pods"),
-    ("openssl", "creates the certificate signing requests submitted with kubectl"),
+    ("openssl", "creates the certificate signing requests submitted with kubectl, and tests the proxy's TLS"),
     ("python3-venv", "isolates the Python client from the system's Python"),
     ("runc", "starts containers"),
     ("systemd", "runs services as in production"),

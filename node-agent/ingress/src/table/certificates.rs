@@ -8,13 +8,13 @@ use rustls::client::verify_server_name;
 use rustls::pki_types::ServerName;
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
+use x509_parser::prelude::{GeneralName, X509Certificate};
 use xebec_gateway::host::{Specificity, specificity};
-use xebec_proto::tls;
 
 use super::ownership::HostAccess;
-use super::routes::Routes;
+use super::routes::{Routes, TlsClaim};
 use super::state::Name;
-use super::{Problem, host_keys};
+use super::{Problem, host_keys, key_pair};
 
 /// The certificate and key of a Secret, or the reason why they are unusable.
 pub(super) type CertificateResult = Result<Arc<CertifiedKey>, String>;
@@ -56,11 +56,8 @@ impl Certificates {
                     continue;
                 }
             };
-            let uncovered_host =
-                claim.hosts.iter().find(|host| !claim.is_for_aliases && !is_valid_for(certified, host));
-            let message = |host: &String| format!("the certificate in Secret {} is not valid for {host}", claim.secret);
-            problems.extend(uncovered_host.map(|host| claim.problem_template.with_message(message(host))));
-            for host in claim.hosts.iter().filter(|host| !claim.is_for_aliases || is_valid_for(certified, host)) {
+            problems.extend(name_problem(claim, certified));
+            for host in claim.hosts.iter().filter(|host| !claim.is_for_aliases || is_issued_for(certified, host)) {
                 certificates.offer(host, certified, &claim.secret.namespace);
             }
         }
@@ -118,10 +115,15 @@ impl Certificates {
         self.by_secret.contains_key(secret)
     }
 
-    /// Returns the certificate among `secrets` that is valid for the host, or else the first one.
+    /// Returns the certificate among `secrets` that is valid for the host, or else has it as its common name, or else
+    /// the first one.
     pub(super) fn choose(&self, secrets: &[Name], host: &str) -> Option<Arc<CertifiedKey>> {
         let listed = || secrets.iter().filter_map(|secret| self.by_secret.get(secret));
-        listed().find(|certificate| is_valid_for(certificate, host)).or_else(|| listed().next()).cloned()
+        listed()
+            .find(|certificate| is_valid_for(certificate, host))
+            .or_else(|| listed().find(|certificate| has_only_common_name(certificate, host)))
+            .or_else(|| listed().next())
+            .cloned()
     }
 }
 
@@ -136,11 +138,53 @@ fn lookup_certificate<'a>(
     }
 }
 
+/// Reports a host that the certificate is not valid for.
+fn name_problem(claim: &TlsClaim, certified: &CertifiedKey) -> Option<Problem> {
+    let secret = &claim.secret;
+    let mut hosts = claim.hosts.iter().filter(|_| !claim.is_for_aliases);
+    if let Some(host) = hosts.clone().find(|host| !is_issued_for(certified, host)) {
+        let message = format!("the certificate in Secret {secret} is not valid for {host}");
+        return Some(claim.problem_template.with_message(message));
+    }
+    let host = hosts.find(|host| !is_valid_for(certified, host))?;
+    let message = format!(
+        "the certificate in Secret {secret} has {host} only as its common name. The proxy accepts it, but browsers \
+         require a subjectAltName"
+    );
+    Some(Problem { reason: "NoSubjectAltName", ..claim.problem_template.with_message(message) })
+}
+
+fn is_issued_for(certified: &CertifiedKey, host: &str) -> bool {
+    is_valid_for(certified, host) || has_only_common_name(certified, host)
+}
+
 /// Whether the certificate is valid for this host.
 pub(super) fn is_valid_for(certified: &CertifiedKey, host: &str) -> bool {
     let Ok(name) = ServerName::try_from(host.replacen('*', "any", 1)) else { return true };
     let parsed = certified.end_entity_cert().and_then(ParsedCertificate::try_from);
-    parsed.is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
+    match parsed {
+        Ok(parsed) => verify_server_name(&parsed, &name).is_ok(),
+        Err(_) => key_pair::leaf(&certified.cert).is_ok_and(|leaf| dns_names(&leaf).any(|name| covers(name, host))),
+    }
+}
+
+/// Whether the certificate has no DNS names, as in X.509 version 1, and its common name covers the host.
+fn has_only_common_name(certified: &CertifiedKey, host: &str) -> bool {
+    let Ok(leaf) = key_pair::leaf(&certified.cert) else { return false };
+    let mut common_names = leaf.subject().iter_common_name().filter_map(|name| name.as_str().ok());
+    dns_names(&leaf).next().is_none() && common_names.any(|name| covers(name, host))
+}
+
+fn dns_names<'a>(certificate: &'a X509Certificate<'_>) -> impl Iterator<Item = &'a str> {
+    let extension = certificate.subject_alternative_name().ok().flatten();
+    extension.into_iter().flat_map(|extension| &extension.value.general_names).filter_map(|name| match name {
+        GeneralName::DNSName(name) => Some(*name),
+        _ => None,
+    })
+}
+
+fn covers(name: &str, host: &str) -> bool {
+    !name.is_empty() && host_keys(host).any(|key| key.eq_ignore_ascii_case(name))
 }
 
 /// Parses a Secret of type `kubernetes.io/tls`.
@@ -149,8 +193,5 @@ pub(super) fn read(secret: &Secret) -> CertificateResult {
         let data = secret.data.as_ref().and_then(|data| data.get(key));
         data.map(|data| data.0.as_slice()).ok_or_else(|| format!("missing key {key}"))
     };
-    let chain = tls::certificates(text("tls.crt")?).map_err(|_| "tls.crt holds no certificate")?;
-    let key = tls::private_key(text("tls.key")?).map_err(|_| "tls.key holds no private key")?;
-    let certified = CertifiedKey::from_der(chain, key, &tls::provider());
-    certified.map(Arc::new).map_err(|error| format!("unusable for TLS: {error}"))
+    key_pair::load(text("tls.crt")?, text("tls.key")?).map(Arc::new).map_err(|error| error.to_string())
 }

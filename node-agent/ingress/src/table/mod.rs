@@ -28,6 +28,7 @@ mod destinations;
 mod filters;
 mod gateways;
 mod ingress_path;
+mod key_pair;
 mod ownership;
 mod passwords;
 mod paths;

@@ -12,15 +12,14 @@ use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use nix::sys::socket::{setsockopt, sockopt};
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use xebec_proto::tls::provider;
-use xebec_proto::verifier::{TrustAny, policy_verifier};
 
+use super::tls_failures::TlsFailures;
+use super::unverified_tls;
 use crate::proxy::frontend::listener::MAX_HEADERS;
 use crate::proxy::raw_target::outgoing::RestoringStream;
 use crate::proxy::request::upload::Upload;
@@ -43,6 +42,8 @@ pub(in crate::proxy) enum Sender {
 pub(in crate::proxy) enum ConnectError {
     #[error("the pod is unreachable")]
     Network(#[source] io::Error),
+    #[error("the TLS handshake with the pod failed")]
+    Tls(#[source] io::Error),
     #[error("the HTTP handshake with the pod failed")]
     Http(#[source] hyper::Error),
     #[error("timed out connecting to the pod")]
@@ -68,11 +69,12 @@ impl Sender {
 pub(in crate::proxy) struct Connector {
     http1: TlsConnector,
     http2: TlsConnector,
+    tls_failures: Arc<TlsFailures>,
 }
 
 impl Connector {
     pub(in crate::proxy) fn new() -> Result<Connector, rustls::Error> {
-        Ok(Connector { http1: tls(b"http/1.1")?, http2: tls(b"h2")? })
+        Ok(Connector { http1: tls(b"http/1.1")?, http2: tls(b"h2")?, tls_failures: Arc::default() })
     }
 
     /// `host` is the TLS server name. Pods have none.
@@ -84,7 +86,11 @@ impl Connector {
         timeout: Duration,
     ) -> Result<Sender, ConnectError> {
         let connecting = self.establish(address, protocol, host);
-        tokio::time::timeout(timeout, connecting).await.unwrap_or(Err(ConnectError::TimedOut))
+        let connected = tokio::time::timeout(timeout, connecting).await.unwrap_or(Err(ConnectError::TimedOut));
+        if let Err(ConnectError::Tls(error)) = &connected {
+            self.tls_failures.log(address, error);
+        }
+        connected
     }
 
     async fn establish(
@@ -124,7 +130,7 @@ async fn handshake_tls(
     name: ServerName<'static>,
     tcp: TcpStream,
 ) -> Result<TlsStream<TcpStream>, ConnectError> {
-    connector.connect(name, tcp).await.map_err(ConnectError::Network)
+    connector.connect(name, tcp).await.map_err(ConnectError::Tls)
 }
 
 async fn handshake_http1(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Sender> {
@@ -153,9 +159,7 @@ async fn handshake_http2(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 's
 
 /// Does not verify certificates: pods use self-signed ones, for names that do not match their addresses.
 pub(in crate::proxy) fn tls(alpn_protocol: &[u8]) -> Result<TlsConnector, rustls::Error> {
-    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(policy_verifier(TrustAny));
-    let mut config = builder.with_no_client_auth();
+    let mut config = unverified_tls::client_config()?;
     config.alpn_protocols = vec![alpn_protocol.to_vec()];
     Ok(TlsConnector::from(Arc::new(config)))
 }

@@ -3,3 +3,5 @@
 pub(super) mod connect;
 pub(super) mod peers;
 pub(super) mod resolver;
+mod tls_failures;
+mod unverified_tls;

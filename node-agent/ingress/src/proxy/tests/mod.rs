@@ -5,6 +5,7 @@ mod gateways;
 mod grpc;
 mod limits;
 mod nginx;
+mod openssl;
 mod shutdown;
 mod stickiness;
 mod streams;
