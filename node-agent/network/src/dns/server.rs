@@ -288,24 +288,24 @@ impl NameServer {
         let mut is_external_name = false;
         for _ in 0..MAX_CNAME_CHAIN {
             let is_rewritten = matches!(answer, Answer::Rewritten(_));
-            let Some(alias) = message::add(&mut reply, &query, answer, zone)? else {
-                // Only negative answers have an authority section.
-                if is_external_name && !reply.authorities.is_empty() {
-                    break;
-                }
+            let alias = message::add(&mut reply, &query, answer, zone)?;
+            // Only negative answers have an authority section.
+            if is_external_name && !reply.authorities.is_empty() {
+                break;
+            }
+            let Some(alias) = alias else {
                 message::rotate_addresses(&mut reply, rand::random::<u16>().into());
                 return Ok(reply);
             };
             is_external_name |= !is_rewritten;
             query.name = alias;
             answer = self.follow_cname(&query, is_rewritten);
-            if let Answer::Elsewhere(servers) = &answer {
-                self.add_upstream_answers(client, &mut reply, query, servers).await?;
-                if is_external_name && reply.response_code == ResponseCode::NXDomain {
-                    reply.metadata.response_code = ResponseCode::NoError;
-                }
-                return Ok(reply);
+            let Answer::Elsewhere(servers) = &answer else { continue };
+            self.add_upstream_answers(client, &mut reply, query, servers).await?;
+            if is_external_name && reply.response_code == ResponseCode::NXDomain {
+                reply.metadata.response_code = ResponseCode::NoError;
             }
+            return Ok(reply);
         }
         message::no_data(request, zone)
     }
