@@ -43,7 +43,7 @@ pub(super) struct Ingress {
     pub(super) annotations: StringMap,
     pub(super) spec: IngressSpec,
     pub(super) claimant: Claimant,
-    /// All hosts that the Ingress names.
+    /// All hosts that the Ingress claims.
     pub(super) hosts: BTreeSet<String>,
 }
 
