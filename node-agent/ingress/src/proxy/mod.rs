@@ -251,7 +251,7 @@ impl Shared {
     /// Routes a connection by its host name (empty if it has none), or a datagram. Traffic without a route is counted
     /// in the metrics.
     fn route_connection(&self, entry_point: EntryPoint, host: &str) -> ConnectionRoute {
-        let route = self.table.load().route_connection(entry_point, host, &mut |below| rand::random_range(0..below));
+        let route = self.table.load().route_connection(entry_point, host, &mut random_below);
         if matches!(route, ConnectionRoute::Nowhere) {
             self.metrics.count(None, StatusCode::NOT_FOUND, Duration::ZERO);
         }
@@ -279,6 +279,10 @@ impl Shared {
         self.peers.sweep(&table);
         self.metrics.retain_owners(&table.owners());
     }
+}
+
+fn random_below(limit: u32) -> u32 {
+    rand::random_range(0..limit)
 }
 
 async fn sweep(shared: Arc<Shared>) {

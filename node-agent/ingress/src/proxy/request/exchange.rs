@@ -26,7 +26,7 @@ use crate::proxy::access::AccessLogEntry;
 use crate::proxy::backend::peers::InFlightRequest;
 use crate::proxy::frontend::client::Client;
 use crate::proxy::frontend::connections::RequestGuard;
-use crate::proxy::{Shared, raw_target, tunnel};
+use crate::proxy::{Shared, random_below, raw_target, tunnel};
 use crate::table::{Backend, EntryPoint, Options, OwnerKind, Protocol, ResolvedRoute, RouteQuery, change_headers};
 
 /// The context of one incoming request.
@@ -300,10 +300,6 @@ impl RoutedRequest {
         *upstream.extensions_mut() = parts.extensions;
         Ok(upstream)
     }
-}
-
-fn random_below(limit: u32) -> u32 {
-    rand::random_range(0..limit)
 }
 
 pub(super) fn is_http2(protocol: Protocol) -> bool {
