@@ -300,6 +300,16 @@ impl Registry {
         self.components.access.authorize(cx, verb, target)
     }
 
+    /// Authorizes watching what a list selects.
+    pub(crate) fn authorize_watch(
+        &self,
+        cx: &RequestContext,
+        scope: &Scope,
+        options: &ListOptions,
+    ) -> Result<(), Status> {
+        self.components.access.authorize_scope(cx, "watch", scope, &options.fields)
+    }
+
     /// Authorizes a request for a resource that the registry does not store.
     pub fn authorize_attributes(&self, attributes: &Attributes<'_>) -> Result<(), Status> {
         self.components.access.authorize_attributes(attributes)

@@ -33,6 +33,7 @@ mod resource_metrics;
 mod respond;
 pub(crate) mod streams;
 mod watch;
+mod window;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -47,6 +48,7 @@ use axum::response::Response;
 use http::Method;
 use hyper::upgrade::OnUpgrade;
 use tokio::time::Instant;
+use window::Summaries;
 use xebec_model::Status;
 
 use crate::aggregation::Aggregator;
@@ -78,7 +80,7 @@ pub struct RestState {
 
 /// Returns a router that handles every path.
 pub fn router(state: RestState) -> Router {
-    Router::new().fallback(handle).with_state(Arc::new(state))
+    Router::new().fallback(handle).with_state((Arc::new(state), Summaries::default()))
 }
 
 /// A parsed request.
@@ -90,13 +92,14 @@ struct RestRequest {
     headers: http::HeaderMap,
     /// The connection, for requests that upgrade from HTTP.
     upgrade: Option<OnUpgrade>,
+    summaries: Summaries,
 }
 
-async fn handle(State(state): State<Arc<RestState>>, request: Request) -> Response {
-    dispatch(state, request).await.unwrap_or_else(|status| respond::status(&status))
+async fn handle(State((state, summaries)): State<(Arc<RestState>, Summaries)>, request: Request) -> Response {
+    dispatch(state, summaries, request).await.unwrap_or_else(|status| respond::status(&status))
 }
 
-async fn dispatch(state: Arc<RestState>, mut request: Request) -> Result<Response, Status> {
+async fn dispatch(state: Arc<RestState>, summaries: Summaries, mut request: Request) -> Result<Response, Status> {
     let line = RequestLine::take(&mut request);
     let limit = time_limit(&line)?;
     let context = |request: &Request| {
@@ -116,7 +119,7 @@ async fn dispatch(state: Arc<RestState>, mut request: Request) -> Result<Respons
     if is_proxied {
         return proxy::serve(&state, &cx, line, request).await;
     }
-    serve_local(state, cx, line, request).await
+    serve_local(state, summaries, cx, line, request).await
 }
 
 /// Returns the maximum duration of the request including webhooks, capped by the client's `timeout`. Streams have their
@@ -130,6 +133,7 @@ fn time_limit(line: &RequestLine) -> Result<Duration, Status> {
 /// Serves a request locally, as opposed to proxying it.
 async fn serve_local(
     state: Arc<RestState>,
+    summaries: Summaries,
     cx: RequestContext,
     line: RequestLine,
     request: Request,
@@ -140,7 +144,7 @@ async fn serve_local(
     let (route, query) = (route?, query?);
     let upgrade = parts.extensions.remove::<OnUpgrade>();
     let (pretty, gzip) = (query.flag("pretty"), postprocess::accepts_gzip(&parts.headers));
-    let call = RestRequest { state, cx, method, query, headers: parts.headers, upgrade };
+    let call = RestRequest { state, cx, method, query, headers: parts.headers, upgrade, summaries };
     let response = route_to(call, route, parts.uri.path(), body).await;
     let mut response = response.unwrap_or_else(|status| respond::status(&status));
     respond::warn(&mut response, &warnings.all());

@@ -12,7 +12,7 @@ use xebec_model::encoding::decode::{self, Lenient};
 use xebec_model::{Status, Subresource};
 
 use super::negotiate::{self, ResponseForm};
-use super::{RestRequest, body, list, logs, respond, streams, watch};
+use super::{RestRequest, body, list, logs, respond, streams, watch, window};
 use crate::registry::{ApplyConfiguration, DeleteOptions, FieldValidation, Patch, Scope, Stored, Target, WriteOptions};
 use crate::request::path::Resource;
 
@@ -42,6 +42,7 @@ fn subresource(kind: &Kind, segment: &str) -> Result<Subresource, Status> {
 
 async fn collection(call: RestRequest, scope: Scope, body: Body) -> Result<Response, Status> {
     match call.method {
+        Method::GET if window::is_requested(&call.headers) => window::serve(call, scope).await,
         Method::GET if call.query.flag("watch") => watch::serve(call, &scope).await,
         Method::GET => list::serve(&call, &scope).await,
         Method::POST => {

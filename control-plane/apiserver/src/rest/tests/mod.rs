@@ -10,6 +10,7 @@ mod patches;
 mod policies;
 mod tokens;
 mod watch_paths;
+mod window;
 
 use std::sync::Arc;
 use std::time::Duration;
