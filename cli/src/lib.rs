@@ -159,7 +159,7 @@ fn runtime(command: &Command) -> std::io::Result<tokio::runtime::Runtime> {
 async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let connection = &arguments.connection;
     let result = match arguments.command {
-        Command::Server(arguments) => daemon::server::run(*arguments).await,
+        Command::Server(arguments) => daemon::server::run(*arguments, commands::console::on_master).await,
         Command::Agent(arguments) => daemon::agent::run(*arguments).await,
         Command::Ingress => daemon::ingress::run(connection.clone()).await,
         Command::Dev(arguments) => commands::machine::dev::run(arguments, connection.namespace.clone()).await,
@@ -231,6 +231,7 @@ async fn run_pod_command(connection: &Connection, command: PodCommand) -> anyhow
     let result = match command {
         PodCommand::Logs(arguments) => commands::debugging::logs::run(connection, arguments).await,
         PodCommand::Why(arguments) => commands::debugging::why::run(connection, arguments).await,
+        PodCommand::Console(arguments) => commands::console::run(connection, arguments).await,
         PodCommand::Exec(arguments) => return commands::debugging::exec::run(connection, arguments).await,
         PodCommand::Attach(arguments) => commands::debugging::attach::run(connection, arguments).await,
         PodCommand::Debug(arguments) => commands::debugging::debug::run(connection, arguments).await,

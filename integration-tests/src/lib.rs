@@ -51,6 +51,7 @@ pub mod binaries;
 pub mod churn;
 
 pub mod conformance;
+pub mod console;
 pub mod upgrade;
 
 pub mod applications;

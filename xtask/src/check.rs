@@ -10,7 +10,7 @@ use xebec_integration_tests::artifacts::workspace;
 use xebec_integration_tests::command;
 
 use crate::tests::{SCENARIO_ARGS, members, run_for_crates, scenario_names};
-use crate::{cargo, sim, tidy};
+use crate::{cargo, console, sim, tidy};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -38,6 +38,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         cargo::step("format", &[&["fmt", "--package"], names.as_slice()].concat())?;
     }
     tidy::run()?;
+    if names.contains(&"xebec-console") {
+        console::check()?;
+    }
     // Cargo skips every crate that the change does not affect.
     cargo::lints()?;
     let mut passed = run_for_crates(&crates)?;

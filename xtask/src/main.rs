@@ -7,6 +7,7 @@
 mod cargo;
 mod checksum;
 mod codegen;
+mod console;
 mod fuzz;
 mod setup;
 mod tests;
@@ -249,6 +250,7 @@ fn check() -> Result<()> {
     tidy::run()?;
     deny::run()?;
     book::run()?;
+    console::check()?;
     // The binary as users build it: `--workspace` and test targets enable features that an installation lacks.
     cargo::step("product lints", &["clippy", "--package", "xebec", "--", "-D", "warnings"])?;
     cargo::lints()?;

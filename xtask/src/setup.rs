@@ -69,10 +69,19 @@ pub(crate) fn run(yes: bool) -> Result<()> {
 pub(crate) fn for_tests(yes: bool) -> Result<()> {
     run(yes)?;
     unpack_nginx()?;
+    browser(yes)?;
     if !in_ci() {
         return Ok(());
     }
     install(&E2E_TOOLS, yes)
+}
+
+/// Installs Chromium for the web console's tests, unless the machine has it from another source.
+fn browser(yes: bool) -> Result<()> {
+    if command::is_installed("chromium") {
+        return Ok(());
+    }
+    install(&[("chromium", "runs the web console's tests")], yes)
 }
 
 /// Unpacks the nginx that the ingress proxy is compared with. Installing the package would start a server on port 80.
@@ -91,6 +100,7 @@ fn unpack_nginx() -> Result<()> {
 
 /// Installs the packages for a cluster and for all steps of the release check.
 pub(crate) fn for_release_check(yes: bool) -> Result<()> {
+    browser(yes)?;
     install(&[PACKAGES.as_slice(), &E2E_TOOLS, &EARLIER_RELEASE_PACKAGES, &CRUN, &VM_PACKAGES].concat(), yes)
 }
 

@@ -44,6 +44,19 @@ pub(crate) struct ServerArguments {
     /// removes it. Applies to the whole cluster [default: keep the current setting]
     #[arg(long, env = "XEBEC_API_HOST", value_name = "HOST[:PORT]")]
     pub(crate) api_host: Option<String>,
+    /// Serve the web console over HTTPS at this address, such as 0.0.0.0:6480, with the same port on all masters;
+    /// `xebec console` works without it [default: none]
+    #[arg(long, env = "XEBEC_CONSOLE_LISTEN", value_name = "ADDRESS:PORT")]
+    pub(crate) console_listen: Option<String>,
+    /// URL of the web console in sign-in links [default: the host in the user's kubeconfig, with the console's port]
+    #[arg(long, env = "XEBEC_CONSOLE_URL", value_name = "https://HOST:PORT")]
+    pub(crate) console_url: Option<String>,
+    /// PEM certificate chain of the web console, read again every minute [default: the API's certificate]
+    #[arg(long, env = "XEBEC_CONSOLE_CERT_FILE", value_name = "FILE")]
+    pub(crate) console_cert_file: Option<PathBuf>,
+    /// PEM private key of --console-cert-file
+    #[arg(long, env = "XEBEC_CONSOLE_KEY_FILE", value_name = "FILE")]
+    pub(crate) console_key_file: Option<PathBuf>,
     /// Create a new cluster, unless the data directory already holds one
     #[arg(long, env = "XEBEC_CLUSTER_INIT", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub(crate) cluster_init: Option<bool>,

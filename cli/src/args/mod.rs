@@ -9,6 +9,7 @@ mod command_line;
 mod common_flags;
 mod config;
 mod connection;
+mod console;
 mod daemon;
 pub(crate) mod debugging;
 pub(crate) mod deploy;
@@ -64,6 +65,7 @@ pub(crate) use config::{
     ConfigCommand, ContextsArguments, SetClusterArguments, SetContextArguments, SetCredentialsArguments, ViewArguments,
 };
 pub(crate) use connection::{ConfigOverrides, Connection};
+pub(crate) use console::ConsoleArguments;
 pub(crate) use daemon::{AgentArguments, DevArguments, RegistryArguments, ServerArguments};
 pub(crate) use debugging::debug::{DebugArguments, KeepOptions, Profile};
 pub(crate) use debugging::pods::{
@@ -220,6 +222,8 @@ pub(crate) enum PodCommand {
     Logs(LogsArguments),
     /// Explain why a resource is not running and how to fix it
     Why(WhyArguments),
+    /// Open the web console in a browser, with your credentials
+    Console(ConsoleArguments),
     /// Execute a command in a container
     Exec(ExecArguments),
     /// Attach to a running container

@@ -12,6 +12,7 @@ use tonic::body::Body;
 use tonic::transport::Error;
 use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
+use xebec_control_plane::server::console::ConsoleCaller;
 use xebec_proto::dial::{DialError, dial_via};
 
 use super::Link;
@@ -19,7 +20,14 @@ use super::traced::TracedChannel;
 
 /// Clones share one connection.
 #[derive(Clone)]
-pub(crate) struct CredentialedChannel(Arc<Shared>);
+pub(crate) struct CredentialedChannel(Transport);
+
+#[derive(Clone)]
+enum Transport {
+    Network(Arc<Shared>),
+    /// To the master in this process, as the user of a console session.
+    InProcess(Arc<ConsoleCaller>),
+}
 
 struct Shared {
     link: Link,
@@ -33,7 +41,11 @@ impl CredentialedChannel {
     pub(super) async fn open(link: Link, connect_timeout: Duration) -> Result<Self, DialError> {
         let tls = link.identity.current().await.tls.clone();
         let channel = dial(&link, &tls, connect_timeout).await?;
-        Ok(Self(Arc::new(Shared { link, connect_timeout, connection: Mutex::new((tls, channel)) })))
+        Ok(Self(Transport::Network(Arc::new(Shared { link, connect_timeout, connection: Mutex::new((tls, channel)) }))))
+    }
+
+    pub(super) fn in_process(caller: ConsoleCaller) -> Self {
+        Self(Transport::InProcess(Arc::new(caller)))
     }
 }
 
@@ -76,6 +88,9 @@ impl Service<Request<Body>> for CredentialedChannel {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        Box::pin(self.0.clone().send(request))
+        match self.0.clone() {
+            Transport::Network(shared) => Box::pin(shared.send(request)),
+            Transport::InProcess(caller) => Box::pin(async move { Ok(caller.send(request).await) }),
+        }
     }
 }

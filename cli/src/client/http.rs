@@ -25,12 +25,18 @@ impl Session {
         }
         let body = json.map_or_else(Body::empty, |json| Body::new(Full::new(json)));
         let request = request.body(body).with_context(|| format!("invalid API path {path:?}"))?;
-        let response = tokio::time::timeout(self.timeout, self.channel.clone().oneshot(request)).await;
-        let response = response.with_context(|| format!("request to {path} timed out"))??;
+        let response = self.exchange(request).await?;
         if response.status().is_success() {
             return Ok(ResponseBody(response.into_body()));
         }
         Err(error_status(response).await?.into())
+    }
+
+    /// Sends a request, and returns the response whatever its status.
+    pub(crate) async fn exchange(&self, request: Request<Body>) -> Result<Response<Body>> {
+        let path = request.uri().clone();
+        let response = tokio::time::timeout(self.timeout, self.channel.clone().oneshot(request)).await;
+        Ok(response.with_context(|| format!("request to {path} timed out"))??)
     }
 
     /// Sends a GET request to `path` and parses the response as JSON.

@@ -29,6 +29,7 @@ pub(crate) use objects::{Applier, CREATE_FIELD_MANAGER, FIELD_MANAGER, ListQuery
 pub(crate) use retry::is_connection_error;
 use serde_json::Value;
 pub(crate) use traced::RequestTrace;
+use xebec_control_plane::server::console::ConsoleCaller;
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::objects_client::ObjectsClient;
 use xebec_proto::v1::{Kind, Target};
@@ -37,6 +38,7 @@ use crate::args::{Connection, WriteFlags};
 
 /// Timeout for connecting to a master.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const IN_PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Size limit of one gRPC message. Lists are streamed as several messages.
 const MAX_MESSAGE_SIZE: usize = 64 * 1024 * 1024;
 /// Default number of objects per list request; longer lists are paginated.
@@ -78,6 +80,21 @@ impl Session {
             ensure_same_version(&session.fetch("/version").await?, &xebec_model::release())?;
         }
         Ok(session)
+    }
+
+    /// Returns a session with the master in this process, for the user of its console.
+    pub(crate) fn in_process(caller: ConsoleCaller) -> Session {
+        Session {
+            channel: CredentialedChannel::in_process(caller),
+            server: String::new(),
+            namespace: "default".to_owned(),
+            timeout: IN_PROCESS_TIMEOUT,
+            stale: false,
+            page_size: DEFAULT_PAGE_SIZE,
+            writing: WriteFlags::default(),
+            masters: MasterCache::default(),
+            notices: Notices::silent(),
+        }
     }
 
     /// Sets the field manager and validation mode for writes.

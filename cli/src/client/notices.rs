@@ -19,9 +19,17 @@ pub(crate) fn warnings() -> usize {
 
 /// The messages printed so far, shared between clones.
 #[derive(Clone, Default)]
-pub(super) struct Notices(Arc<Mutex<BTreeSet<String>>>);
+pub(super) struct Notices {
+    printed: Arc<Mutex<BTreeSet<String>>>,
+    is_silent: bool,
+}
 
 impl Notices {
+    /// Prints nothing, for a process whose output is a log.
+    pub(super) fn silent() -> Notices {
+        Notices { is_silent: true, ..Notices::default() }
+    }
+
     /// Prints the warnings of a response that have not been printed yet.
     pub(super) fn print_warnings(&self, metadata: &MetadataMap) {
         for notice in self.filter_new(sent::from_metadata(metadata)) {
@@ -38,8 +46,8 @@ impl Notices {
     }
 
     fn filter_new(&self, notices: Vec<String>) -> Vec<String> {
-        let mut printed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notices.into_iter().filter(|notice| printed.insert(notice.clone())).collect()
+        let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
+        notices.into_iter().filter(|notice| !self.is_silent && printed.insert(notice.clone())).collect()
     }
 }
 

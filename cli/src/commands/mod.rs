@@ -6,6 +6,7 @@
 //! deploy     rollout, scale, autoscale, plan, up
 //! cluster    cluster, certificate, cluster-info, top, cordon, drain, taint, token, snapshot, secrets-encryption
 //! debugging  describe, logs, attach, exec, port-forward, proxy, cp, auth, debug, events, why
+//! console    console
 //! advanced   diff, apply, patch, replace, wait, kustomize
 //! discovery  api-resources, api-versions, explain, version
 //! settings   config, plugin, completion, options, man
@@ -17,6 +18,7 @@
 pub(crate) mod advanced;
 pub(crate) mod basic;
 pub(crate) mod cluster;
+pub(crate) mod console;
 pub(crate) mod debugging;
 pub(crate) mod deploy;
 pub(crate) mod discovery;

@@ -9,12 +9,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use xebec_apiserver::audit::{AuditConfig, AuditDestination};
 use xebec_apiserver::authn::service_account::Issuers;
+use xebec_control_plane::server::console::ConsoleAccess;
 use xebec_control_plane::server::{Master, ServerConfig, Timing, preflight};
 use xebec_model::networking::family::Cidrs;
 use xebec_model::settings::network_settings::Encryption;
 use xebec_node_agent::node_info::host_check::{self, Finding};
 use xebec_proto::session::HeartbeatInterval;
 
+use super::console::ConsoleSettings;
 use super::server_options::{join, options, saved, with_token};
 use super::signals::Signals;
 use super::{log, notify, snapshots};
@@ -31,8 +33,8 @@ const DATA_DIR: &str = install::Role::Server.data_dir();
 /// Time allowed for startup to finish after a signal, so that the master can shut down gracefully.
 const START_GRACE: Duration = Duration::from_secs(20);
 
-/// Runs the master until a termination signal arrives.
-pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
+/// Runs the master until a termination signal arrives. `console_app` builds the web console, which uses the commands.
+pub(crate) async fn run(arguments: ServerArguments, console_app: fn(ConsoleAccess) -> axum::Router) -> Result<()> {
     log::start()?;
     let signals = Signals::catch()?;
     let file = arguments.config.as_deref().map(|named| install::file_of_unit(&InstallRoot::new(None), named));
@@ -45,6 +47,7 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
     {
         bail!("{}: {}", finding.message, finding.remedy);
     }
+    let console = ConsoleSettings::read(&settings)?.map(ConsoleSettings::bind).transpose()?;
     preflight(&config, &options).await?;
     log::announce_build();
     let mut copy = to.map(|to| AdminKubeconfigCopy::new(&config.data_dir, to).with_mode(mode));
@@ -65,6 +68,9 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
         if let Some(copy) = &mut copy {
             copy.renew()?;
         }
+        if let Some(console) = &console {
+            console.serve(&master, console_app(master.console_access())).context("start the console")?;
+        }
         print_startup_info(&master);
         notify::ready();
         tokio::select! {
@@ -84,6 +90,7 @@ pub(crate) async fn run(arguments: ServerArguments) -> Result<()> {
 pub(crate) fn check(settings: ServerArguments) -> Result<()> {
     let settings = with_token(settings)?;
     options(&settings)?;
+    ConsoleSettings::read(&settings)?;
     config(settings).map(drop)
 }
 

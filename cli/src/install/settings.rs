@@ -23,6 +23,8 @@ const PATH_KEYS: &[&str] = &[
     "audit-log-path",
     "cni-bin-dir",
     "cni-conf-dir",
+    "console-cert-file",
+    "console-key-file",
     "containerd-address",
     "containerd-binary",
     "data-dir",

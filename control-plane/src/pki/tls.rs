@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use xebec_proto::tls::{provider, roots};
 use xebec_proto::verifier::policy_verifier;
@@ -41,6 +41,12 @@ pub(super) fn api_server(client_ca: &Ca, serving: Arc<ReloadableCert>) -> Result
     server(rustls::DEFAULT_VERSIONS, Arc::new(NotYetValidNodeVerifier(verifier)), serving, alpn)
 }
 
+/// Configures the web console's listener. It asks for no client certificate, for which a browser would prompt.
+pub(crate) fn console(certificate: Arc<dyn ResolvesServerCert>) -> Result<Arc<ServerConfig>, PkiError> {
+    let alpn = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    server(rustls::DEFAULT_VERSIONS, WebPkiClientVerifier::no_client_auth(), certificate, alpn)
+}
+
 /// Configures a master as a client of another master's API.
 pub fn api_client(pki: &Pki) -> Result<Arc<ClientConfig>, PkiError> {
     client(pki, Purpose::Serving, pki.client.clone())
@@ -56,7 +62,7 @@ pub fn peers(pki: &Pki) -> Result<PeerConfigs, PkiError> {
 fn server(
     versions: &[&'static SupportedProtocolVersion],
     verifier: Arc<dyn ClientCertVerifier>,
-    certificate: Arc<ReloadableCert>,
+    certificate: Arc<dyn ResolvesServerCert>,
     alpn_protocols: Vec<Vec<u8>>,
 ) -> Result<Arc<ServerConfig>, PkiError> {
     let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions);

@@ -45,6 +45,7 @@ use xebec_store::Store;
 
 use super::ca_rotation::{CaRotator, TrustDistributor};
 use super::config::ServerConfig;
+use super::console::LinkIssuer;
 use super::error::ServerError;
 use super::health::{Health, Task, Tasks};
 use super::health_endpoints::HealthEndpoints;
@@ -98,6 +99,7 @@ pub(super) struct Assembly<'a> {
     /// Notified when an operator recovers this master as a single-member cluster.
     pub(super) recovery: &'a Arc<Notify>,
     pub(super) secrets: &'a SecretsEncryptionManager,
+    pub(super) links: &'a LinkIssuer,
 }
 
 impl Assembly<'_> {
@@ -354,7 +356,9 @@ impl Assembly<'_> {
             unready: serving.unready.subscribe(),
             raft_ports: Box::new({
                 let store = self.store.clone();
-                move || super::view::raft_ports(&store.status())
+                // A pod on the console's port would have its origin, and so its session tokens.
+                let links = self.links.clone();
+                move || super::view::raft_ports(&store.status()).into_iter().chain(links.port()).collect()
             }),
             addresses: MasterAddresses::new(self.file.service_cidrs().primary_family()),
             kubernetes_address,
@@ -442,6 +446,7 @@ impl Assembly<'_> {
             &self.file.cluster_id,
         )
         .merge(levels.router())
+        .merge(self.links.router())
         .merge(rest::router(state))
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use rustls::server::ResolvesServerCert;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -26,6 +27,7 @@ use xebec_store::{Environment, PeerTls, Store, StoreConfig, StoreError, Tuning};
 
 use super::assembly::Assembly;
 use super::config::{ServerConfig, StartOptions};
+use super::console::{ConsoleAccess, LinkIssuer, Location};
 use super::error::ServerError;
 use super::health::{Health, Tasks};
 use super::listener::{Listener, file_descriptors};
@@ -73,6 +75,8 @@ pub struct Master {
     drain: CancellationToken,
     serving: JoinHandle<()>,
     loss: watch::Receiver<Option<MembershipLoss>>,
+    console: ConsoleAccess,
+    pki: Arc<Pki>,
 }
 
 impl Master {
@@ -123,6 +127,7 @@ impl Master {
         }
         let (known, known_masters) = watch::channel(view::masters(&store.status()));
         let recovery = Arc::new(Notify::new());
+        let links = LinkIssuer::new(&store);
         let assembly = Assembly {
             config: &config,
             file: &file,
@@ -134,9 +139,11 @@ impl Master {
             masters: known_masters,
             recovery: &recovery,
             secrets: &secrets,
+            links: &links,
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
         let (handler, serving) = assembly.build(&tasks, &shutdown)?;
+        let console = ConsoleAccess { links, handler: handler.clone(), shutdown: shutdown.clone() };
         let max_connections = file_descriptors::max_connections(config.max_connections);
         let listener = Listener::new(api, pki.api_server(), handler, max_connections)?;
         tasks.spawn(listener.run(shutdown.clone()));
@@ -150,7 +157,8 @@ impl Master {
         let drain = CancellationToken::new();
         let serving = tokio::spawn(serving.run(drain.clone()));
         let data_dir = config.data_dir;
-        let mut master = Self { data_dir, file, store, join_commands: None, shutdown, tasks, drain, serving, loss };
+        let mut master =
+            Self { data_dir, file, store, join_commands: None, shutdown, tasks, drain, serving, loss, console, pki };
         if let Err(error) = master.become_member(&secrets, options, shared).await {
             master.shutdown().await;
             return Err(error);
@@ -261,6 +269,27 @@ impl Master {
         &self.store
     }
 
+    /// Returns the sessions and the API for the `app` of [`Master::serve_console`].
+    pub fn console_access(&self) -> ConsoleAccess {
+        self.console.clone()
+    }
+
+    /// Serves the web console over TLS until shutdown, by default with the API's certificate. `url` is for sign-in links.
+    pub fn serve_console(
+        &self,
+        tcp: tokio::net::TcpListener,
+        certificate: Option<Arc<dyn ResolvesServerCert>>,
+        url: Option<String>,
+        app: axum::Router,
+    ) -> std::io::Result<()> {
+        let port = tcp.local_addr()?.port();
+        let config =
+            tls::console(certificate.unwrap_or_else(|| self.pki.serving.clone())).map_err(std::io::Error::other)?;
+        self.console.links.location.get_or_init(|| Location { port, url });
+        self.tasks.spawn(Listener::console(tcp, watch::channel(config).1, app).run(self.shutdown.clone()));
+        Ok(())
+    }
+
     /// Stops accepting connections, ends all tasks and transfers leadership. All data stays on disk.
     #[inline(never)]
     pub fn shutdown(self) -> BoxFuture<'static, ()> {
@@ -277,6 +306,7 @@ impl Master {
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.tasks.wait()).await.is_err() {
             tracing::warn!("timed out waiting for tasks to stop");
         }
+        drop(self.console);
         self.store.shutdown().await;
     }
 

@@ -8,6 +8,7 @@ mod assembly;
 mod ca_rotation;
 mod cluster_id;
 pub mod config;
+pub mod console;
 pub mod disaster;
 pub mod error;
 pub mod health;

@@ -91,6 +91,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failures::leader_killed", run: failures::leader_killed::run },
     Scenario { name: "failures::api_endpoints", run: failures::api_endpoints::run },
     Scenario { name: "clients::client_failover", run: clients::client_failover::run },
+    Scenario { name: "cli::console", run: cli::console::run },
     Scenario { name: "failures::quorum_loss", run: failures::quorum_loss::run },
     Scenario { name: "failures::masters_restarted", run: failures::masters_restarted::run },
     Scenario { name: "operations::rolling_restart", run: operations::rolling_restart::run },

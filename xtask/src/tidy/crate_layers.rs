@@ -48,8 +48,9 @@ const PRODUCT: &[&str] = &[
     "xebec-store",
 ];
 
-const TABLE: [Member; 35] = [
+const TABLE: [Member; 36] = [
     pure("xebec-backoff", 0),
+    pure("xebec-console", 0),
     Member { forbidden: API, ..pure("xebec-cel", 0) },
     Member { forbidden: API, ..pure("xebec-go-template", 0) },
     Member { forbidden: API, ..pure("xebec-jsonpath", 0) },

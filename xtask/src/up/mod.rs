@@ -1,5 +1,6 @@
 //! `up` and `down`: a complete demo cluster on one machine.
 
+mod console;
 pub(crate) mod progress;
 pub(crate) mod signals;
 mod tour;
@@ -88,7 +89,8 @@ fn check_shop(cluster: &Cluster) -> Result<()> {
 
 fn run_until_interrupted(cluster: &Cluster, progress: &Progress, signals: &Signals, once: bool) -> Result<()> {
     progress.step("the shop is ready");
-    eprintln!("{}", tour::text(cluster)?);
+    let console = console::Console::start(cluster)?;
+    eprintln!("{}", tour::text(cluster, console.link.trim())?);
     if !once {
         signals.wait();
     }

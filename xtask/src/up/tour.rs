@@ -6,7 +6,7 @@ use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::{command, shop};
 
 /// Returns the text that `up` prints once the cluster is ready.
-pub(super) fn text(cluster: &Cluster) -> Result<String> {
+pub(super) fn text(cluster: &Cluster, console: &str) -> Result<String> {
     let client = cluster.client();
     let xebec = cluster.binary().display();
     let node = cluster.workers[0].host.address;
@@ -34,6 +34,10 @@ Three masters, {workers} workers, {tills} till pods. In another terminal, as roo
   {kubectl}
   curl http://{node}:{port}/                  the shop's NodePort
   curl http://{service}/                        the shop's cluster IP
+
+The web console (the link works once; `xebec console` makes another):
+
+  {console}
 
 Ctrl-C stops everything.",
         pods = client.run(&["get", "pods", "-n", shop::NAMESPACE, "-o", "wide"])?,

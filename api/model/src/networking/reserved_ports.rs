@@ -19,7 +19,8 @@ pub const OVERLAY: u16 = 8472;
 /// WireGuard between nodes. Key rotation alternates between the two.
 pub const WIREGUARD: [u16; 2] = [51820, 51821];
 
-/// Annotation on the EndpointSlice `default/kubernetes`: the Raft ports in use other than [`RAFT`], comma-separated.
+/// Annotation on the EndpointSlice `default/kubernetes`: the Raft ports in use other than [`RAFT`], and the web console's
+/// port, comma-separated.
 pub const RAFT_PORTS_ANNOTATION: &str = "xebec.dev/raft-ports";
 
 /// A port that is reserved on every node.

@@ -80,6 +80,9 @@ impl Checks {
             ServerArguments { server: None, token: None, token_file: None, advertise_address, ..settings.clone() };
         let config = daemon::server::config(complete)?;
         self.listeners(&config, "server");
+        let console = daemon::console::ConsoleSettings::read(&settings)?;
+        self.findings
+            .extend(console.map(|console| host_check::tcp_port(console.address, "--console-listen", "server")));
         self.ranges = daemon::server::check_ranges(&settings, &config).await;
         Ok(())
     }

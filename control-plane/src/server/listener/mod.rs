@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use axum::body::Body;
 use connection_limits::{ConnectionLimits, ConnectionSlot, ConnectionUser};
 use hyper::body::Incoming;
@@ -38,6 +39,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tower::ServiceExt;
 use xebec_apiserver::authn::certificate::{CertificateUserError, ClientCertificate};
 use xebec_apiserver::request::RemoteAddress;
 
@@ -70,14 +72,32 @@ const MAX_RESETS_PENDING: usize = 20;
 const MAX_LOCAL_RESETS: usize = 128;
 /// The send buffer per stream. When it is full, the response blocks.
 const MAX_SEND_BUFFER: usize = 256 * 1024;
+const MAX_CONSOLE_CONNECTIONS: usize = 1_024;
 
 /// Accepts connections until shutdown, then waits for them to end.
 pub struct Listener {
     tcp: TcpListener,
     tls: watch::Receiver<Arc<ServerConfig>>,
-    handler: RequestHandler,
+    target: Target,
     max_connections: usize,
-    node_threads: Arc<NodeThreads>,
+    node_threads: Option<Arc<NodeThreads>>,
+}
+
+/// What a listener serves.
+#[derive(Clone)]
+enum Target {
+    Api(Arc<RequestHandler>),
+    Console(Router),
+}
+
+impl Target {
+    async fn respond(self, request: hyper::Request<Body>, runtime: Option<Handle>) -> hyper::Response<Body> {
+        match (self, runtime) {
+            (Target::Api(handler), Some(runtime)) => node_threads::respond((*handler).clone(), request, &runtime).await,
+            (Target::Api(handler), None) => handler.handle(request).await,
+            (Target::Console(app), _) => app.oneshot(request).await.unwrap_or_else(|never| match never {}),
+        }
+    }
 }
 
 impl Listener {
@@ -89,7 +109,13 @@ impl Listener {
         handler: RequestHandler,
         max_connections: usize,
     ) -> Result<Self, ServerError> {
-        Ok(Self { tcp, tls, handler, max_connections, node_threads: Arc::new(NodeThreads::start()?) })
+        let node_threads = Some(Arc::new(NodeThreads::start()?));
+        Ok(Self { tcp, tls, target: Target::Api(Arc::new(handler)), max_connections, node_threads })
+    }
+
+    /// Creates the web console's listener, which has the same timeouts and its own connection limit.
+    pub(super) fn console(tcp: TcpListener, tls: watch::Receiver<Arc<ServerConfig>>, app: Router) -> Self {
+        Self { tcp, tls, target: Target::Console(app), max_connections: MAX_CONSOLE_CONNECTIONS, node_threads: None }
     }
 
     /// Serves until shutdown.
@@ -117,12 +143,12 @@ impl Listener {
             let slot = limits.register_from(Some(RemoteAddress::of(from).network()));
             let evicted = slot.evicted();
             let acceptor = TlsAcceptor::from(self.tls.borrow().clone());
-            let connection = Connection { acceptor, handler: self.handler.clone(), from, slot };
+            let connection = Connection { acceptor, target: self.target.clone(), from, slot };
             let (threads, shutdown) = (self.node_threads.clone(), shutdown.clone());
             tasks.spawn(async move {
                 // An evicted connection is not drained: a flood of connections that are slow to close would use up the
                 // permits.
-                evicted.run_until_cancelled(Box::pin(connection.serve(tcp, &threads, shutdown))).await;
+                evicted.run_until_cancelled(Box::pin(connection.serve(tcp, threads.as_deref(), shutdown))).await;
                 drop(permit);
             });
         }
@@ -133,13 +159,13 @@ impl Listener {
 
 struct Connection {
     acceptor: TlsAcceptor,
-    handler: RequestHandler,
+    target: Target,
     from: SocketAddr,
     slot: ConnectionSlot,
 }
 
 impl Connection {
-    async fn serve(self, tcp: TcpStream, threads: &NodeThreads, shutdown: CancellationToken) {
+    async fn serve(self, tcp: TcpStream, threads: Option<&NodeThreads>, shutdown: CancellationToken) {
         let from = self.from;
         let closing = self.slot.closing();
         let Some(Some(mut stream)) = closing.run_until_cancelled(self.handshake(tcp)).await else { return };
@@ -152,9 +178,10 @@ impl Connection {
         {
             return tracing::warn!(%from, name = certificate.user.name, "too many connections from one user; closing the new one");
         }
-        if certificate.as_ref().is_none_or(|certificate| certificate.user.node_name().is_none()) {
+        let is_node = certificate.as_ref().is_some_and(|certificate| certificate.user.node_name().is_some());
+        let Some(threads) = threads.filter(|_| is_node) else {
             return self.respond(stream, certificate, None, shutdown).await;
-        }
+        };
         let requests = Handle::current();
         let serving = async move {
             match node_threads::move_to_current_runtime(&mut stream) {
@@ -184,7 +211,7 @@ impl Connection {
             requests: requests.clone(),
         };
         let should_close = lifetime.should_close(closing, shutdown);
-        let handler = self.handler;
+        let target = self.target;
         let service = service_fn(move |request: hyper::Request<Incoming>| {
             let pending = requests.start();
             let mut request = request.map(Body::new);
@@ -193,13 +220,10 @@ impl Connection {
             if let Some(certificate) = &certificate {
                 request.extensions_mut().insert(certificate.clone());
             }
-            let (handler, request_runtime) = (handler.clone(), request_runtime.clone());
+            let (target, request_runtime) = (target.clone(), request_runtime.clone());
             // Boxed because the future takes kilobytes, and hyper and tokio move it several times.
             Box::pin(async move {
-                let response = match request_runtime {
-                    Some(requests) => node_threads::respond(handler, request, &requests).await,
-                    None => handler.handle(request).await,
-                };
+                let response = target.respond(request, request_runtime).await;
                 pending.answered();
                 Ok::<_, std::convert::Infallible>(response)
             })

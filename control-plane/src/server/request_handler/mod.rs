@@ -141,7 +141,7 @@ impl RequestHandler {
     }
 
     /// Authenticates the request. On return it carries an `Arc<User>`, unless it is anonymous.
-    async fn authenticate(&self, request: &mut Request<Body>) -> Result<(), Status> {
+    pub(super) async fn authenticate(&self, request: &mut Request<Body>) -> Result<(), Status> {
         let headers = std::mem::take(request.headers_mut());
         let authenticated = self.authenticator.authenticate(request.extensions_mut(), &headers).await;
         *request.headers_mut() = headers;
@@ -241,7 +241,7 @@ fn is_public(request: &Request<Body>, is_grpc: bool) -> bool {
     is_read && PUBLIC_PATHS.contains(&path)
 }
 
-fn error_response(is_grpc: bool, status: &Status) -> Response<Body> {
+pub(super) fn error_response(is_grpc: bool, status: &Status) -> Response<Body> {
     let json = status.to_json().to_string();
     if is_grpc {
         return xebec_proto::status::to_tonic(status.code, json.into(), status.message.clone()).into_http();

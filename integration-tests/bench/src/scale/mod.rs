@@ -21,6 +21,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
+use xebec_integration_tests::console::{ConsoleTools, REQUIREMENT};
 use xebec_proto::endpoint::Endpoint;
 
 use crate::api::load::ClientPool;
@@ -95,6 +96,25 @@ pub async fn measure(plan: &Plan, xebec: PathBuf, dir: &Path) -> Result<usize> {
         plan.nodes(),
         plan.lost
     );
+    let mut scale = start_and_fill(plan, xebec, dir).await?;
+    scale.rest().await.context("measure the idle masters")?;
+    scale.start_single_pods().await.context("start single pods")?;
+    scale.lose_nodes().await.context("replace the pods of lost nodes")?;
+    measurement::print(&scale.figures);
+    Ok(scale.figures.iter().filter(|figure| figure.is_met() == Some(false)).count())
+}
+
+/// Fills the cluster as [`measure`] does, then measures the web console in Chromium.
+pub async fn measure_console(plan: &Plan, xebec: PathBuf, dir: &Path) -> Result<()> {
+    let tools = ConsoleTools::find()?.with_context(|| format!("--console needs {REQUIREMENT}"))?;
+    let scale = start_and_fill(plan, xebec.clone(), dir).await?;
+    let kubeconfig = scale.cluster.write_kubeconfig()?;
+    let env = [("PODS", plan.pods().to_string())];
+    sleep(SETTLE_TIME).await;
+    tokio::task::spawn_blocking(move || tools.test("scale", &xebec, &kubeconfig, &env)).await?
+}
+
+async fn start_and_fill<'a>(plan: &'a Plan, xebec: PathBuf, dir: &Path) -> Result<Scale<'a>> {
     let flags =
         vec![format!("--cluster-cidr={CLUSTER_CIDR}"), format!("--node-heartbeat-interval={}s", plan.heartbeat())];
     let binary = ServerKind::Xebec { path: xebec, masters: MASTERS, flags };
@@ -107,11 +127,7 @@ pub async fn measure(plan: &Plan, xebec: PathBuf, dir: &Path) -> Result<usize> {
     let joined = scale.join().await.context("join the nodes")?;
     scale.fill().await.context("fill the nodes with pods")?;
     scale.check_overload(readers, &joined).await.context("check the effects of overload")?;
-    scale.rest().await.context("measure the idle masters")?;
-    scale.start_single_pods().await.context("start single pods")?;
-    scale.lose_nodes().await.context("replace the pods of lost nodes")?;
-    measurement::print(&scale.figures);
-    Ok(scale.figures.iter().filter(|figure| figure.is_met() == Some(false)).count())
+    Ok(scale)
 }
 
 struct Scale<'a> {

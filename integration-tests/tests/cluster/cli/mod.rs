@@ -1,5 +1,6 @@
 //! Scenarios for the `xebec` command line: its output, `logs`, `plan`, `dev`, and the getting-started page.
 
+pub(crate) mod console;
 pub(crate) mod dev_cluster;
 pub(crate) mod follow_logs;
 pub(crate) mod getting_started;

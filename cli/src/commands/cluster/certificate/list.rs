@@ -85,7 +85,7 @@ fn or_dash(date: Option<String>) -> String {
     date.unwrap_or_else(|| "-".to_owned())
 }
 
-fn document(response: &ListCertificatesResponse, now: i64) -> Value {
+pub(in crate::commands) fn document(response: &ListCertificatesResponse, now: i64) -> Value {
     let certificate = |entry: &Certificate| {
         json!({
             "name": entry.name,

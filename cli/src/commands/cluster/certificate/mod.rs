@@ -1,7 +1,7 @@
 //! Implements `xebec certificate`: lists and renews certificates, rotates the CAs, and approves or denies certificate
 //! signing requests.
 
-mod list;
+pub(in crate::commands) mod list;
 mod renew;
 mod rotate;
 

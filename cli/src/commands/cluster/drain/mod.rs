@@ -12,7 +12,7 @@ use anyhow::{Result, bail};
 use jiff::Timestamp;
 use pod_filter::{DaemonSetName, DrainRules, LookupFailure};
 use removal::EvictionOptions;
-use serde_json::Value;
+use serde_json::{Value, json};
 use xebec_model::LabelSelector;
 use xebec_proto::v1::{Representation, Target};
 
@@ -121,6 +121,22 @@ async fn drain_node(pods: &NodePods<'_>, arguments: &DrainArguments) -> Result<(
         return print::out(&print::escape(&choice.to_evict.iter().map(line).collect::<String>()));
     }
     removal::remove(pods, &choice.to_evict, eviction_options(arguments), arguments.timeout.0).await
+}
+
+/// Returns the pods that a drain with `--ignore-daemonsets` would evict, and the errors that block it.
+pub(in crate::commands) async fn preview(
+    session: &Session,
+    node: &str,
+    force: bool,
+    delete_emptydir_data: bool,
+) -> Result<Value> {
+    let pods = NodePods { session, kinds: &Kinds::fetch(session).await?, node };
+    let node_pods = pods.list(None).await?;
+    let rules = DrainRules { force, ignore_daemonsets: true, delete_emptydir_data, skip_wait_seconds: 0 };
+    let plan =
+        pod_filter::filter_pods(&node_pods, &pods.missing_daemon_sets(&node_pods).await?, rules, Timestamp::now());
+    let identity = |pod: &&Value| json!({"namespace": pod["metadata"]["namespace"], "name": print::name(pod), "uid": pod["metadata"]["uid"]});
+    Ok(json!({"pods": plan.to_evict.iter().map(identity).collect::<Vec<_>>(), "errors": plan.errors()}))
 }
 
 fn rules(arguments: &DrainArguments) -> DrainRules {

@@ -103,19 +103,7 @@ fn overview(status: &ClusterStatusResponse) -> String {
         head += &format!("Snapshot:  {} on {}\n", newest.saved, newest.master);
     }
     head += &node_heartbeats::text(&status.heard_nodes);
-    let failures = status.snapshots.iter().filter(|snapshot| !snapshot.failure.is_empty());
-    let failures =
-        failures.map(|snapshot| format!("ALARM:     snapshots fail on {}: {}", snapshot.master, snapshot.failure));
-    let no_space = status.no_space.then(|| NO_SPACE_ALARM.to_owned());
-    let rotation = rotation_notice(status.authority_stage()).map(|note| format!("NOTE:      {note}"));
-    for alarm in leader_alarm(status)
-        .into_iter()
-        .chain(no_space)
-        .chain(quota(status))
-        .chain(failures)
-        .chain(expiry(status))
-        .chain(rotation)
-    {
+    for alarm in alarms(status) {
         head += &format!("\n{alarm}\n");
     }
     head += "\n";
@@ -126,6 +114,17 @@ fn overview(status: &ClusterStatusResponse) -> String {
         table.push(vec![name(member), role(member).to_owned(), state(member).to_owned(), matched, lag]);
     }
     format!("{}{}{}", print::escape(&head), table.render_with_header(), manifests(status))
+}
+
+/// Returns what needs the operator's attention. Each entry starts with `ALARM:`, `WARNING:` or `NOTE:`.
+pub(in crate::commands) fn alarms(status: &ClusterStatusResponse) -> Vec<String> {
+    let failures = status.snapshots.iter().filter(|snapshot| !snapshot.failure.is_empty());
+    let failures =
+        failures.map(|snapshot| format!("ALARM:     snapshots fail on {}: {}", snapshot.master, snapshot.failure));
+    let no_space = status.no_space.then(|| NO_SPACE_ALARM.to_owned());
+    let rotation = rotation_notice(status.authority_stage()).map(|note| format!("NOTE:      {note}"));
+    let of_store = leader_alarm(status).into_iter().chain(no_space).chain(quota(status));
+    of_store.chain(failures).chain(expiry(status)).chain(rotation).collect()
 }
 
 /// Returns the names of the unreachable voters if the others are no majority.
@@ -211,7 +210,7 @@ fn state(member: &MemberStatus) -> &'static str {
     if member.reachable { "reachable" } else { "unreachable" }
 }
 
-fn document(status: &ClusterStatusResponse) -> Value {
+pub(in crate::commands) fn document(status: &ClusterStatusResponse) -> Value {
     json!({
         "clusterId": status.cluster_id,
         "answeredBy": status.answered_by,

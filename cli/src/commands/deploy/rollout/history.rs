@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use xebec_kinds::patch::PatchKind;
 use xebec_kustomize::local_patch::patched;
 use xebec_proto::v1::patch_request::Type;
-use xebec_proto::v1::{Kind, Representation};
+use xebec_proto::v1::{Kind, Representation, Target};
 
 use super::select_all;
 use crate::args::{Connection, DryRun, Filter, MutationFlags, Output, PrintOptions, RevisionArguments, UndoArguments};
@@ -125,6 +125,23 @@ async fn undo_one(
     number: u64,
     outcome: &MutationFlags,
 ) -> Result<&'static str> {
+    let (object, skipped) = apply_revision(session, selected, number, outcome.dry_run).await?;
+    show_as(&selected.name, &outcome.printing, skipped.as_deref().unwrap_or("rolled back"), &object, outcome.dry_run)?;
+    Ok(if skipped.is_some() { "skipped" } else { "rolled back" })
+}
+
+/// `rollout undo` for one workload, without output.
+pub(in crate::commands) async fn roll_back(session: &Session, target: Target, number: u64) -> Result<()> {
+    apply_revision(session, &SelectedObject { name: target.name.clone(), target }, number, DryRun::None).await.map(drop)
+}
+
+/// Returns the workload, and a message if it already has the revision's template.
+async fn apply_revision(
+    session: &Session,
+    selected: &SelectedObject,
+    number: u64,
+    dry_run: DryRun,
+) -> Result<(Value, Option<String>)> {
     let object = session.get(selected.target.clone(), Representation::Object).await?;
     let revisions = revisions(session, selected, &object).await?;
     let wanted = choose_revision(&revisions, number)?;
@@ -132,10 +149,9 @@ async fn undo_one(
         object["spec"]["paused"] != true,
         "cannot roll back a paused deployment; resume it first with `xebec rollout resume`"
     );
-    let (printing, dry_run) = (&outcome.printing, outcome.dry_run);
     if wanted.workload_template() == object["spec"]["template"] {
         let message = format!("skipped rollback (current template already matches revision {})", wanted.number);
-        return show_as(&selected.name, printing, &message, &object, dry_run).map(|()| "skipped");
+        return Ok((object, Some(message)));
     }
     let (patch, local, sent) = match selected.target.resource.as_str() {
         "deployments" => (rollback_patch(&object, wanted), PatchKind::Json, Type::Json),
@@ -145,8 +161,7 @@ async fn undo_one(
         DryRun::Client => patched(&object, local, &patch)?,
         _ => session.patch(selected.target.clone(), sent, &patch, dry_run == DryRun::Server).await?,
     };
-    show_as(&selected.name, printing, "rolled back", &changed, dry_run)?;
-    Ok("rolled back")
+    Ok((changed, None))
 }
 
 /// Revision 0 means the previous one.

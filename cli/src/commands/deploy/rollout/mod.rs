@@ -4,6 +4,7 @@ mod history;
 pub(super) mod status;
 
 use anyhow::{Context, Result, bail, ensure};
+pub(in crate::commands) use history::roll_back;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use xebec_kinds::patch::PatchKind;

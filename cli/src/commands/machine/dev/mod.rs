@@ -28,6 +28,7 @@ use xebec_proto::v1::{CreateTokenRequest, Role};
 use crate::args::{Connection, DevArguments, FieldManagerFlags, Span};
 use crate::client::Kinds;
 use crate::client::local_master;
+use crate::commands::console::LocalConsole;
 use crate::commands::debugging::logs;
 use crate::commands::deploy::up;
 use crate::commands::deploy::up::UpRequest;
@@ -150,7 +151,20 @@ async fn run_workloads(
             screen.message(&error_hints::explain(&error));
         }
     };
-    tokio::join!(publish::run(connection, node, screen), allow_proxy(connection, screen), bring_up, show_logs).0
+    let console = serve_console(connection, screen);
+    tokio::join!(publish::run(connection, node, screen), allow_proxy(connection, screen), console, bring_up, show_logs)
+        .0
+}
+
+/// Takes a free port, because any fixed one may be that of a Service.
+async fn serve_console(connection: &Connection, screen: &Screen) {
+    match async { LocalConsole::bind(local_master::open(connection).await?, Some(0)).await }.await {
+        Ok(console) => {
+            screen.message(&format!("The web console, with a link that works once:\n  {}", console.link));
+            console.serve().await;
+        }
+        Err(error) => screen.message(&format!("The web console did not start ({error:#}); run `xebec console`")),
+    }
 }
 
 /// Lets the node run the ingress proxy, by setting its label to `true` if it is absent or `pending`. Trusting this node

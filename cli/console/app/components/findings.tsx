@@ -1,0 +1,68 @@
+// Shows the sentences of `xebec why`.
+
+import { CircleAlert, CircleCheck, Clock } from "lucide-preact";
+import type { ComponentChildren, JSX } from "preact";
+import type { Reference } from "../api/objects";
+import { useCall, type Cluster, type Finding } from "../api/operations";
+import { useThrottled, type Remote } from "../api/remote";
+import { printable } from "../lib/format";
+
+const LOOKS = { healthy: ["good", CircleCheck], pending: ["warning", Clock], unhealthy: ["bad", CircleAlert] } as const;
+
+/** Asks again soon after `version` changes, and now and then because a cause can lie in another object. */
+export function useFinding(object: Reference, version: string): Remote<Finding> {
+  return useCall("why", { object }, 15_000, useThrottled(version, 2000));
+}
+
+function sentence(text: string): string {
+  return printable(text).replace(/\.?$/, ".");
+}
+
+export function Explanation({
+  subject,
+  finding,
+  children,
+}: {
+  subject?: ComponentChildren;
+  finding: Finding;
+  children?: ComponentChildren;
+}): JSX.Element {
+  const [tone, Icon] = LOOKS[finding.state];
+  const advice = sentence(finding.advice)
+    .split("`")
+    .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part));
+  return (
+    <div class={`finding ${tone}`}>
+      <Icon role="img" aria-label={finding.state} />
+      <div>
+        {children}
+        <p>
+          {subject} {sentence(finding.explanation)}
+        </p>
+        {finding.advice && <p class="muted">{advice}</p>}
+      </div>
+    </div>
+  );
+}
+
+/** The problems that `xebec cluster status` shows. */
+export function clusterFindings({ alarms, status }: Cluster): Finding[] {
+  return [
+    ...alarms.map((alarm): Finding => {
+      const [explanation = "", advice = ""] = alarm.replace(/^\w+:\s*/, "").split(/\n\s*/);
+      return { state: alarm.startsWith("ALARM") ? "unhealthy" : "pending", explanation, advice };
+    }),
+    ...status.members
+      .filter((member) => !member.reachable)
+      .map(({ name }): Finding => ({
+        state: "unhealthy",
+        explanation: `master ${name} is unreachable`,
+        advice: `Start it. If it is lost, run \`xebec cluster remove-member ${name}\``,
+      })),
+    ...status.manifestFaults.map(({ master, file, problem }): Finding => ({
+      state: "unhealthy",
+      explanation: `${file} on ${master} is not applied: ${problem}`,
+      advice: "",
+    })),
+  ];
+}
