@@ -3,9 +3,6 @@
 import { ApiError, token, type Status } from "./http";
 import { Socket } from "./socket";
 
-/** A log that never ends its line must not fill the memory. */
-const MAX_PARTIAL_LOG_LINE = 65_536;
-
 interface StreamOptions {
   path: string;
   format: "window" | "log";
@@ -33,7 +30,7 @@ function receive(data: string | ArrayBuffer): void {
   const stream = streams.get(new DataView(data).getUint32(0));
   if (!stream) return;
   const lines = (stream.partial + stream.decoder.decode(new Uint8Array(data, 4), { stream: true })).split("\n");
-  stream.partial = lines.pop()?.slice(0, stream.format === "log" ? MAX_PARTIAL_LOG_LINE : undefined) ?? "";
+  stream.partial = lines.pop() ?? "";
   for (const line of lines) stream.onLine(line);
 }
 

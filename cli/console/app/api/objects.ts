@@ -64,7 +64,13 @@ type WorkloadCounts =
   | "updatedNumberScheduled";
 
 export interface Workload extends ApiObject {
-  spec: { replicas?: number; paused?: boolean; selector?: LabelSelector; template: PodTemplate };
+  spec: {
+    replicas?: number;
+    paused?: boolean;
+    selector?: LabelSelector;
+    template: PodTemplate;
+    updateStrategy?: { rollingUpdate?: { partition?: number } };
+  };
   status?: Partial<Record<WorkloadCounts, number>>;
 }
 

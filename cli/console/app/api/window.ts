@@ -32,6 +32,7 @@ export interface Rows<T = unknown> {
   columns: { name: string; priority: number; format: string; description: string }[];
   count: number;
   unhealthy: number;
+  terminating?: number;
   totals: Totals;
   nodeTotals: Record<string, Totals>;
   offset: number;
@@ -46,13 +47,14 @@ export interface Selection {
   ownerUid?: string;
 }
 
-interface View {
+export interface View {
   offset?: number;
   limit?: number;
   sortBy?: string;
   descending?: boolean;
   search?: string;
   unhealthy?: boolean;
+  restarting?: boolean;
   standalone?: boolean;
   totalsOfNode?: string[];
   includeObject?: "Metadata" | "Object";
@@ -106,6 +108,13 @@ export function useWindow<T = unknown>(
 }
 
 export function cell(rows: Rows, row: Row, column: string): string {
-  const text = printable(String(row.cells[rows.columns.findIndex(({ name }) => name === column)] ?? ""));
+  return cellAt(
+    row,
+    rows.columns.findIndex(({ name }) => name === column),
+  );
+}
+
+export function cellAt(row: Row, index: number): string {
+  const text = printable(String(row.cells[index] ?? ""));
   return text === "<none>" ? "" : text;
 }

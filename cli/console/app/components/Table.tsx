@@ -5,7 +5,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { findKind } from "../api/kinds";
 import { useThrottled, type Remote } from "../api/remote";
-import { cell, useWindow, type Row, type Rows, type Selection } from "../api/window";
+import { cellAt, useWindow, type Row, type Rows, type Selection } from "../api/window";
 import { count, printable } from "../lib/format";
 import { objectUrl, useParameter } from "../lib/urls";
 import { Badge, Checkbox, SearchField } from "./basics";
@@ -49,13 +49,16 @@ export function useTable(selection: Selection): TableState {
 
 /** The kind's printer columns. The first one links to the object, and the status follows it. */
 function columnsOf(rows: Rows, { resource, namespace }: Selection, isWide: boolean): Column[] {
-  const shown = rows.columns.filter(({ name, priority }) => isWide || priority === 0 || name === "Node");
+  const shown = rows.columns
+    .map((column, position) => ({ ...column, position }))
+    .filter(({ name, priority }) => isWide || priority === 0 || name === "Node");
   const state = ["Status", "Ready"].find((wanted) => shown.some(({ name }) => name === wanted));
-  const columns = shown.map(({ name }, index): Column => ({
+  const columns = shown.map(({ name, position }, index): Column => ({
     name,
-    isSortable: true,
+    // The order is requested by name, and a CRD may give its columns any names.
+    isSortable: !name.startsWith("-") && rows.columns.findIndex((other) => other.name === name) === position,
     render: (row) => {
-      const text = cell(rows, row, name);
+      const text = cellAt(row, position);
       if (index === 0)
         return (
           <a href={objectUrl({ ...row, resource })} title={text}>
@@ -78,7 +81,7 @@ function columnsOf(rows: Rows, { resource, namespace }: Selection, isWide: boole
 
 function Heading({ column: { name, isSortable } }: { column: Column }): JSX.Element {
   const [sort, setSort] = useParameter("sort");
-  if (!isSortable) return <th>{name}</th>;
+  if (!isSortable) return <th>{printable(name)}</th>;
   const direction = sort === name ? "ascending" : sort === `-${name}` ? "descending" : undefined;
   return (
     <th aria-sort={direction}>
@@ -101,7 +104,8 @@ function Grid({
 }): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
-    scroller.current?.scrollTo({ top: 0 });
+    // A click on a row saves the position for the browser's Back button.
+    scroller.current?.scrollTo({ top: (history.state as { top?: number } | null)?.top ?? 0 });
     setOffset(0);
   }, [order, setOffset]);
   const above = Math.min(rows.offset, rows.count);
@@ -116,17 +120,17 @@ function Grid({
       <table aria-rowcount={rows.count + 1}>
         <thead>
           <tr aria-rowindex={1}>
-            {columns.map((column) => (
-              <Heading key={column.name} column={column} />
+            {columns.map((column, place) => (
+              <Heading key={place} column={column} />
             ))}
           </tr>
         </thead>
-        <tbody>
+        <tbody onClick={() => history.replaceState({ top: scroller.current?.scrollTop }, "")}>
           <tr aria-hidden style={{ height: `${above * ROW_HEIGHT}px` }} />
           {rows.rows.map((row, index) => (
             <tr key={`${row.namespace}/${row.name}`} aria-rowindex={above + index + 2}>
-              {columns.map((column) => (
-                <td key={column.name}>{column.render(row)}</td>
+              {columns.map((column, place) => (
+                <td key={place}>{column.render(row)}</td>
               ))}
             </tr>
           ))}

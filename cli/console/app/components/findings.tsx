@@ -45,8 +45,15 @@ export function Explanation({
   );
 }
 
+/** How many more masters may fail. Negative without a quorum. */
+export function spareMasters({ status }: Cluster): number {
+  const voters = status.members.filter((member) => member.voter);
+  return voters.filter((member) => member.reachable).length - Math.floor(voters.length / 2) - 1;
+}
+
 /** The problems that `xebec cluster status` shows. */
-export function clusterFindings({ alarms, status }: Cluster): Finding[] {
+export function clusterFindings(cluster: Cluster): Finding[] {
+  const { alarms, status } = cluster;
   return [
     ...alarms.map((alarm): Finding => {
       const [explanation = "", advice = ""] = alarm.replace(/^\w+:\s*/, "").split(/\n\s*/);
@@ -57,7 +64,10 @@ export function clusterFindings({ alarms, status }: Cluster): Finding[] {
       .map(({ name }): Finding => ({
         state: "unhealthy",
         explanation: `master ${name} is unreachable`,
-        advice: `Start it. If it is lost, run \`xebec cluster remove-member ${name}\``,
+        advice:
+          spareMasters(cluster) < 0
+            ? "Start it: the cluster accepts no changes until a majority of its masters runs"
+            : `Start it. If it is lost, run \`xebec cluster remove-member ${name}\``,
       })),
     ...status.manifestFaults.map(({ master, file, problem }): Finding => ({
       state: "unhealthy",

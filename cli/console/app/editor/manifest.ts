@@ -1,6 +1,6 @@
 // Converts between an object's JSON and its YAML, and turns an edit into a merge patch. Loaded on demand.
 
-import { Document, parse, visit, type Tags } from "yaml";
+import { Document, parse, parseDocument, visit, type Tags } from "yaml";
 
 type Fields = Record<string, unknown>;
 
@@ -25,7 +25,12 @@ function kubernetesTags(tags: Tags): Tags {
 }
 
 function read(yaml: string): unknown {
-  return parse(yaml, { version: "1.1", intAsBigInt: true, customTags: kubernetesTags });
+  const document = parseDocument(yaml, { version: "1.1", intAsBigInt: true, customTags: kubernetesTags });
+  if (document.errors[0]) throw document.errors[0];
+  // An unknown tag, as in `password: !secret`, would be read as an empty string.
+  const tag = document.warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
+  if (tag) throw new Error(`Put a value that starts with "!" in quotes. ${tag.message}`);
+  return document.toJS();
 }
 
 function write(object: object): string {

@@ -20,7 +20,7 @@ function Route({ path }: { path: string }): JSX.Element {
   if (section === "masters") return <Masters />;
   if (section === "applications") return <Applications resource={resource} />;
   if (section === "resources" && !resource) return <Catalogue />;
-  if (section !== "resources" || !kind || (name && kind.namespaced === (namespace === NO_NAMESPACE))) {
+  if (section !== "resources" || !kind || (name ? kind.namespaced === (namespace === NO_NAMESPACE) : namespace)) {
     return (
       <Page title="Not found">
         <Empty title="There is no such page or kind" />
@@ -36,6 +36,6 @@ function Route({ path }: { path: string }): JSX.Element {
 
 /** A view that fails leaves the navigation working. */
 export function View({ path }: { path: string }): JSX.Element {
-  const error: unknown = useErrorBoundary(reportError)[0];
+  const error: unknown = useErrorBoundary((thrown) => reportError(thrown))[0];
   return error ? <Failure error={ApiError.from(error)} /> : <Route path={path} />;
 }

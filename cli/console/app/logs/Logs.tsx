@@ -121,6 +121,7 @@ function Merged({
         </p>
       )}
       <div class="log-errors">{followers.slice(0, MAX_CONTAINERS)}</div>
+      {previous && followers.length === 0 && <p class="notice warning">No container has restarted.</p>}
       <Output buffer={buffer} search={search} />
     </>
   );

@@ -111,7 +111,8 @@ function usePodItems({ target }: Subject, pods: Selection): [Item[], Remote<Rows
   const broken = useWindow(pods, { limit: MAX_PODS, unhealthy: true }).data?.rows ?? [];
   const { data } = all;
   if (!data) return [[], all];
-  const healthy = data.count - data.unhealthy;
+  const { terminating = 0 } = data;
+  const healthy = data.count - data.unhealthy - terminating;
   const shown = [...broken, ...data.rows.filter((row) => row.healthy && !broken.some(({ name }) => name === row.name))];
   const items = shown.map((row): Item => ({
     title: row.name,
@@ -119,13 +120,20 @@ function usePodItems({ target }: Subject, pods: Selection): [Item[], Remote<Rows
       .filter(Boolean)
       .join(" · "),
     Icon: Box,
-    tone: row.healthy ? "good" : "bad",
+    tone: !row.healthy ? "bad" : cell(data, row, "Status") === "Terminating" ? "neutral" : "good",
     href: objectUrl({ ...row, resource: "pods" }),
   }));
   const hidden = (unfolded ? data.count : data.unhealthy) - shown.length;
   if (hidden > 0)
     items.push({
       title: `${count(hidden)} more`,
+      detail: "Open the list of pods",
+      Icon: Boxes,
+      href: objectUrl(target, "pods"),
+    });
+  if (terminating > 0 && !unfolded)
+    items.push({
+      title: counted(terminating, "terminating pod"),
       detail: "Open the list of pods",
       Icon: Boxes,
       href: objectUrl(target, "pods"),

@@ -23,17 +23,21 @@ function Sections({ subject, tab }: { subject: Subject; tab: string }): JSX.Elem
   const pods = podsOf(subject);
   const isPod = target.resource === "pods";
   const mayExec = useAllowed("create", { ...target, resource: "pods", name: isPod ? target.name : "" }, "exec");
+  // A shell keeps running behind the other tabs.
+  const [hasShell, setHasShell] = useState(false);
+  if (tab === "shell" && !hasShell) setHasShell(true);
   const sections = [
     { id: "", label: "Overview", content: <Overview {...subject} /> },
     { id: "pods", label: "Pods", content: pods && !isPod && <ResourceTable {...pods} /> },
     { id: "logs", label: "Logs", content: pods && <Logs pods={pods} /> },
-    { id: "shell", label: "Shell", content: pods && (mayExec || tab === "shell") && <Shell pods={pods} /> },
+    { id: "shell", label: "Shell", content: pods && (mayExec || hasShell) && <></> },
     { id: "yaml", label: "YAML", content: <Editor target={target} uid={subject.row.object.metadata.uid} /> },
   ].filter(({ content }) => content);
   return (
     <>
       <Tabs tabs={sections.map(({ id, label }) => ({ label, href: objectUrl(target, id), isCurrent: id === tab }))} />
       {sections.find(({ id }) => id === tab)?.content ?? <Empty title="This object has no such tab" />}
+      {pods && hasShell && <Shell pods={pods} hidden={tab !== "shell"} />}
     </>
   );
 }

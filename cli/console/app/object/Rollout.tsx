@@ -46,9 +46,13 @@ function progress({ metadata, spec, status = {} }: Workload): {
   const updated = status.updatedReplicas ?? status.updatedNumberScheduled ?? 0;
   const ready = status.readyReplicas ?? status.numberReady ?? 0;
   const existing = status.replicas ?? status.currentNumberScheduled ?? 0;
-  const isComplete =
-    status.observedGeneration === metadata.generation && [updated, ready, existing].every((pods) => pods === desired);
-  return { desired, updated, ready, state: spec.paused ? "Paused" : isComplete ? "Complete" : "In progress" };
+  const isSettled = status.observedGeneration === metadata.generation && ready === desired && existing === desired;
+  const partition = spec.updateStrategy?.rollingUpdate?.partition ?? 0;
+  let state = "In progress";
+  if (spec.paused) state = "Paused";
+  else if (isSettled && updated === desired) state = "Complete";
+  else if (isSettled && partition > 0 && updated >= desired - partition) state = `Held at partition ${partition}`;
+  return { desired, updated, ready, state };
 }
 
 export function Rollout({ subject: { target, row }, pods }: { subject: Subject; pods: Selection }): JSX.Element {
@@ -82,7 +86,8 @@ export function Rollout({ subject: { target, row }, pods }: { subject: Subject; 
                 {index === 0 ? (
                   <Badge tone="neutral">Current</Badge>
                 ) : (
-                  mayPatch && (
+                  mayPatch &&
+                  state !== "Paused" && (
                     <Action
                       label="Roll back"
                       icon={<Undo2 />}

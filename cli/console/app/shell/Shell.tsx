@@ -48,7 +48,9 @@ function Session({ namespace, target }: { namespace: string; target: string }): 
       terminal.dispose();
     };
   }, [library, namespace, target]);
-  const notice = ending || error?.message;
+  const notice = ending.includes("executable file not found")
+    ? "This image has no shell. `xebec debug` adds a container with one."
+    : ending || error?.message;
   return (
     <>
       {notice && (
@@ -64,36 +66,35 @@ function Session({ namespace, target }: { namespace: string; target: string }): 
 }
 
 /** Connects only on a click, so that following a link runs nothing in a container. */
-export function Shell({ pods }: { pods: Selection }): JSX.Element {
+export function Shell({ pods, hidden }: { pods: Selection; hidden: boolean }): JSX.Element | null {
   const remote = useWindow<Pod>(pods, { includeObject: "Object" });
   const [chosen, choose] = useParameter("container");
-  const [attempt, setAttempt] = useState(0);
+  const [session, setSession] = useState<{ target: string; attempt: number }>();
   const running = (remote.data?.rows ?? []).flatMap(({ name, object }) =>
     containerStatuses(object)
       .filter(({ state }) => state?.running)
       .map((status) => `${name}/${status.name}`),
   );
-  const target = chosen || running[0];
+  const target = session?.target ?? (running.includes(chosen) ? chosen : running[0]);
+  function connect(container: string): void {
+    choose(container);
+    setSession({ target: container, attempt: (session?.attempt ?? 0) + 1 });
+  }
   if (!target)
-    return (
+    return hidden ? null : (
       <Loaded remote={remote}>{() => <Empty title="No container is running">The overview says why.</Empty>}</Loaded>
     );
+  const replacement = running.includes(target) ? undefined : running[0];
   return (
-    <div class="panel fill">
+    <div class="panel fill" hidden={hidden}>
       <div class="toolbar">
-        <Select label="Container" value={target} options={running} onChange={choose} />
-        <button
-          class={attempt ? "" : "primary"}
-          onClick={() => {
-            choose(target);
-            setAttempt(attempt + 1);
-          }}
-        >
-          {attempt ? "Reconnect" : "Connect"}
+        <Select label="Container" value={target} options={running} onChange={session ? connect : choose} />
+        <button class={session ? "" : "primary"} onClick={() => connect(replacement ?? target)}>
+          {replacement ? `Connect to ${replacement}` : session ? "Reconnect" : "Connect"}
         </button>
       </div>
-      {attempt ? (
-        <Session key={`${target}/${attempt}`} namespace={pods.namespace ?? ""} target={target} />
+      {session ? (
+        <Session key={session.attempt} namespace={pods.namespace ?? ""} target={target} />
       ) : (
         <Empty icon={<SquareTerminal />} title="Open a shell in this container">
           Its image needs <code>sh</code>. For one without, use <code>xebec debug</code>.

@@ -21,6 +21,13 @@ function admitStyles(nonce: string): void {
   Object.assign(document, { createElement });
 }
 
+/** Shift+Tab leaves the terminal. Ctrl+V pastes and Ctrl+C copies a selection, unless a Command key does that. */
+function isForBrowser({ key, shiftKey, ctrlKey, altKey }: KeyboardEvent, terminal: Terminal): boolean {
+  if (key === "Tab") return shiftKey;
+  if (!ctrlKey || altKey || navigator.userAgent.includes("Mac")) return false;
+  return key === "v" || (key === "c" && terminal.hasSelection());
+}
+
 export function createTerminal(element: HTMLElement, nonce: string): Terminal {
   admitStyles(nonce);
   const { fontFamily, color, backgroundColor } = getComputedStyle(element);
@@ -33,10 +40,13 @@ export function createTerminal(element: HTMLElement, nonce: string): Terminal {
   });
   // A container's output must not create links (OSC 8).
   terminal.parser.registerOscHandler(8, () => true);
-  // Shift+Tab lets the keyboard leave the terminal.
-  terminal.attachCustomKeyEventHandler((event) => !(event.shiftKey && event.key === "Tab"));
+  terminal.attachCustomKeyEventHandler((event) => !isForBrowser(event, terminal));
+  // The next Ctrl+C interrupts again.
+  element.addEventListener("copy", () => terminal.clearSelection());
   const fit = new FitAddon();
-  const resizes = new ResizeObserver(() => fit.fit());
+  const resizes = new ResizeObserver(() => {
+    if (element.clientWidth > 0) fit.fit();
+  });
   terminal.loadAddon(fit);
   terminal.loadAddon({ activate: () => resizes.observe(element), dispose: () => resizes.disconnect() });
   terminal.open(element);

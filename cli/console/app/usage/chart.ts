@@ -5,6 +5,7 @@ import uPlot from "uplot";
 const HEIGHT = 140;
 const MIN_SECONDS = 60;
 const POWERS_OF_TWO = Array.from({ length: 50 }, (_, power) => 2 ** power);
+const ROUND_NUMBERS = Array.from({ length: 10 }, (_, power) => [0.5, 1, 2].map((step) => step * 10 ** power)).flat();
 
 export interface Chart {
   show: (seconds: number[], values: (number | null)[]) => void;
@@ -36,7 +37,7 @@ export function createChart(element: HTMLElement, format: (value: number) => str
           ...axis,
           size: 68,
           space: 22,
-          ...(isBinary && { incrs: POWERS_OF_TWO }),
+          incrs: isBinary ? POWERS_OF_TWO : ROUND_NUMBERS,
           values: (_, ticks) => ticks.map(format),
         },
       ],

@@ -55,6 +55,14 @@ function Backups({ status }: Cluster): JSX.Element {
             )}
           </li>
         ))}
+      {status.members
+        .filter(({ name }) => !status.snapshots.some(({ master }) => master === name))
+        .map(({ name }) => (
+          <li key={name}>
+            <span class="grow">{name}</span>
+            <Badge tone="neutral">unknown</Badge>
+          </li>
+        ))}
     </ul>
   );
 }

@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { useCall, type Cluster, type Member } from "../api/operations";
 import { Badge, Card, Facts, Page } from "../components/basics";
 import { Gauge } from "../components/capacity";
-import { clusterFindings, Explanation } from "../components/findings";
+import { clusterFindings, Explanation, spareMasters } from "../components/findings";
 import { Loaded } from "../components/states";
 import { bytes, count } from "../lib/format";
 
@@ -20,7 +20,7 @@ function Master({ name, leader, voter, reachable, apiAddress, matchedIndex, lag 
       <Facts
         entries={[
           ["API", apiAddress],
-          ["Lag in log entries", matchedIndex === 0 ? "unknown" : count(lag)],
+          ["Lag in log entries", !reachable || matchedIndex === 0 ? "unknown" : count(lag)],
         ]}
       />
     </Card>
@@ -29,10 +29,6 @@ function Master({ name, leader, voter, reachable, apiAddress, matchedIndex, lag 
 
 function Status(cluster: Cluster): JSX.Element {
   const { members, clusterId, answeredBy, version, term, revision, store } = cluster.status;
-  const spare =
-    members.filter((member) => member.voter && member.reachable).length -
-    Math.floor(members.filter((member) => member.voter).length / 2) -
-    1;
   return (
     <>
       {clusterFindings(cluster).map((finding) => (
@@ -48,7 +44,7 @@ function Status(cluster: Cluster): JSX.Element {
       <Card title="Store">
         <Facts
           entries={[
-            ["Masters that may fail", count(Math.max(spare, 0))],
+            ["Masters that may fail", count(Math.max(spareMasters(cluster), 0))],
             ["Term", count(term)],
             ["Revision", count(revision)],
             ["Answered by", `${answeredBy} (Xebec ${version})`],

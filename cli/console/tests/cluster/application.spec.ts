@@ -31,6 +31,23 @@ test("logs are merged, followed and searched, and stay text", async ({ page, sig
   await expect(log.locator("> div")).toHaveText([/started on storefront-/, /started on storefront-/]);
 });
 
+test("a large log with one huge line is shown to its end, without gaps", async ({ page, signIn }) => {
+  const script = "printf '%02000d\\n' $(seq 500); printf '%02000000d\\n' 0; echo the end";
+  const containers = [{ name: "c", image: "localhost/busybox:1", command: ["sh", "-c", script] }];
+  const pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "verbose" },
+    spec: { containers, restartPolicy: "Never" },
+  };
+  xebec("create -n harbour -f -", JSON.stringify(pod));
+  xebec("wait -n harbour pod/verbose --for=jsonpath={.status.phase}=Succeeded --timeout=120s");
+  const { visit } = await signIn();
+  await visit("/resources/pods/harbour/verbose/logs?search=end");
+  await expect(page.getByRole("log")).toContainText("the end");
+  await expect(page.getByText("1 of 502 lines")).toBeVisible();
+});
+
 for (const flags of [[], ["--remote"]]) {
   test(`a shell runs commands and reports its end ${flags.join()}`, async ({ page, signIn }) => {
     const { visit } = await signIn(...flags);
@@ -40,6 +57,16 @@ for (const flags of [[], ["--remote"]]) {
     await page.keyboard.type("printf '\\033[38;2;255;200;0m%s\\033[0m\\n' é$((6 * 7))\n");
     await expect(screen.getByText("42").last()).toHaveCSS("color", "rgb(255, 200, 0)");
     await expect(screen).toContainText("é42");
+
+    await tab(page, "Logs").click();
+    await expect(screen).toBeHidden();
+    await tab(page, "Shell").click();
+    await screen.getByText("42").last().dblclick({ force: true });
+    await page.keyboard.press("Control+c");
+    await page.keyboard.type("echo pasted-");
+    await page.keyboard.press("Control+v");
+    await page.keyboard.press("Enter");
+    await expect(screen).toContainText("pasted-é42");
     await page.keyboard.type("exit 7\n");
     await expect(page.getByText("The shell exited with code 7.")).toBeVisible();
   });

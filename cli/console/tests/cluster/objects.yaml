@@ -88,4 +88,5 @@ spec:
       served: true
       storage: true
       schema: { openAPIV3Schema: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-      additionalPrinterColumns: [{ name: Weight, type: integer, jsonPath: .spec.weight }]
+      additionalPrinterColumns:
+        [{ name: Weight, type: integer, jsonPath: .spec.weight }, { name: Name, type: string, jsonPath: .spec.cargo }]

@@ -14,7 +14,7 @@ test("a table of custom resources scrolls, sorts and filters without loading all
     apiVersion: "harbour.example/v1",
     kind: "Crate",
     metadata: { name: `crate-${weight}` },
-    spec: { weight },
+    spec: { weight, cargo: "olives" },
   }));
   xebec("create -n harbour -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   const { visit } = await signIn();
@@ -27,6 +27,11 @@ test("a table of custom resources scrolls, sorts and filters without loading all
   await page.locator(".grid").evaluate((grid) => grid.scrollTo(0, grid.scrollHeight));
   await expect(page.getByText("crate-199")).toBeInViewport();
   expect(await names.count()).toBeLessThan(100);
+  await expect(page.getByRole("row", { name: "crate-199" })).toContainText("olives");
+  await names.last().click();
+  await expect(card(page, "Details")).toBeVisible();
+  await page.goBack();
+  await expect(names.getByText("crate-199")).toBeInViewport();
   await page.getByRole("searchbox").pressSequentially("crate-77");
   await expect(names).toHaveText(["crate-77"]);
   xebec("delete crate crate-77 -n harbour");

@@ -55,7 +55,7 @@ test("the list of all pods", async ({ page, browser, context, signIn }) => {
   report("compressed script", [scripts.reduce((sum, size) => sum + size) / 1000], "kB");
 
   const name = await page.locator("td a").first().innerText();
-  const namespace = await page.locator("td").nth(1).innerText();
+  const namespace = await page.locator("td").nth(2).innerText();
   const filter = page.getByRole("searchbox");
   report("first filter", [await timed(() => filter.fill("no-such-pod"), ".empty")], "ms");
   report("next filter", [await timed(() => filter.fill(name), "td a")], "ms");

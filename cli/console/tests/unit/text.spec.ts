@@ -12,7 +12,14 @@ test("a patch has only the edited fields, typed as Kubernetes types them", () =>
     '{"a":[420,true,"12:30","2026-01-02",9007199254740993,1.5,".","e1","1.2.3",89]}',
   );
   expect(patchOf("a: {}", "a: {__proto__: x, constructor: z}")).toBe('{"a":{"__proto__":"x","constructor":"z"}}');
-  for (const bad of ["", "- a", "metadata: {}\n---\nb: 1", "metadata: {a: 1, a: 2}", "metadata: {a: .inf}"]) {
+  for (const bad of [
+    "",
+    "- a",
+    "metadata: {}\n---\nb: 1",
+    "metadata: {a: 1, a: 2}",
+    "metadata: {a: .inf}",
+    "metadata: {}\na: !secret",
+  ]) {
     expect(() => mergePatch("metadata: {}", bad, "7"), bad).toThrow();
   }
 });

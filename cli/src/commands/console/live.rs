@@ -4,7 +4,7 @@
 //! endian), and its end as `{"id": …, "error": Status or null}`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use futures::StreamExt;
@@ -12,18 +12,16 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 use xebec_model::Status;
 
 use super::forward;
+use super::log_limit::LogLimit;
 use super::socket::Socket;
 use crate::client::Session;
 
 const MAX_STREAMS: usize = 128;
 const QUEUED_MESSAGES: usize = 16;
-/// A faster log is ended, and the page skips ahead. Slowing it down instead would stall the shared API connection.
-const MAX_LOG_BYTES_PER_SECOND: usize = 512 * 1024;
 
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase")]
@@ -85,20 +83,15 @@ impl Stream {
     async fn relay(&self, session: &Session) -> Result<(), Status> {
         let accept = if self.format == Format::Window { forward::WINDOW_TYPE } else { "*/*" };
         let mut chunks = forward::get(session, &self.path, accept).await?.into_data_stream();
-        let mut second = Instant::now();
-        let mut sent = 0;
+        let mut log_limit = LogLimit::new(&self.path, Instant::now());
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk.map_err(|_| Status::service_unavailable("the connection to the master was lost"))?;
-            if second.elapsed() >= Duration::from_secs(1) {
-                second = Instant::now();
-                sent = 0;
+            let mut message = self.id.to_be_bytes().to_vec();
+            match self.format {
+                Format::Window => message.extend_from_slice(&chunk),
+                Format::Log => log_limit.copy(&chunk, &mut message, Instant::now())?,
             }
-            if self.format == Format::Log && sent > MAX_LOG_BYTES_PER_SECOND {
-                return Err(Status::too_large(MAX_LOG_BYTES_PER_SECOND));
-            }
-            sent += chunk.len();
-            let message = Message::binary([&self.id.to_be_bytes()[..], &chunk].concat());
-            self.sender.send(message).await.map_err(Status::internal)?;
+            self.sender.send(Message::binary(message)).await.map_err(Status::internal)?;
         }
         Ok(())
     }

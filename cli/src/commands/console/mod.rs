@@ -12,6 +12,7 @@
 mod assets;
 mod forward;
 mod live;
+mod log_limit;
 mod operations;
 mod search;
 mod server;

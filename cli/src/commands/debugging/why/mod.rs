@@ -150,7 +150,10 @@ async fn explain_by_pods(
     let present = pods.iter().filter(|pod| workload::is_relevant(object, pod) || workload::waits_for(object, pod));
     let states = present.map(|pod| (pod::explain(&PodContext::from_pod(pod)).state, pod));
     let worst = states.reduce(|worst, next| if next.0 > worst.0 { next } else { worst });
-    let Some((_, pod)) = worst else { return Ok(workload::explain(object, own_events, None)) };
+    let Some((_, pod)) = worst else {
+        let stopped = if is_service { service::scaled_to_zero(session, kinds, object).await? } else { None };
+        return Ok(stopped.unwrap_or_else(|| workload::explain(object, own_events, None)));
+    };
     let found = explain_pod(session, kinds, pod, logs).await?;
     if is_service
         && found.state == Health::Healthy

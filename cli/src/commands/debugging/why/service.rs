@@ -1,15 +1,17 @@
-//! Finds Service ports that lead nowhere although the pods run.
+//! Explains Services that have no pods by design, and ports that lead nowhere although the pods run.
 
 use std::time::Duration;
 
+use anyhow::Result;
 use serde_json::Value;
 use tokio_stream::StreamExt;
 use xebec_proto::v1::port_forward_input::Input;
-use xebec_proto::v1::{PortForwardInput, PortForwardOpen};
+use xebec_proto::v1::{PortForwardInput, PortForwardOpen, Representation};
 
 use super::finding::Finding;
 use super::pod_context::{list, text};
-use crate::client::Session;
+use crate::args::Filter;
+use crate::client::{Kinds, ListQuery, Session};
 use crate::commands::pods::every_container;
 use crate::print;
 
@@ -23,6 +25,29 @@ pub(super) fn without_selector(service: &Value) -> Option<Finding> {
     let advice = format!("List them with `xebec describe service {}`, or add a selector", print::name(service));
     let found = Finding::healthy("has no selector, so it has only the endpoints that are created for it");
     service["spec"]["selector"].is_null().then_some(Finding { advice, ..found })
+}
+
+/// Finds a workload without replicas whose pods the Service would select.
+pub(super) async fn scaled_to_zero(session: &Session, kinds: &Kinds, service: &Value) -> Result<Option<Finding>> {
+    let is_stopped_backend = |workload: &&Value| {
+        let labels = &workload["spec"]["template"]["metadata"]["labels"];
+        let mut selector = service["spec"]["selector"].as_object().into_iter().flatten();
+        workload["spec"]["replicas"] == 0 && selector.all(|(key, value)| labels[key] == *value)
+    };
+    let filter = Filter::default();
+    for kind in ["deployment", "statefulset"] {
+        let query =
+            ListQuery { kind: kinds.find(kind)?, name: None, filter: &filter, representation: Representation::Object };
+        let listed = super::ignore_forbidden(session.list(&query).await)?;
+        if let Some(workload) = listed.iter().flat_map(|listed| &listed.items).find(is_stopped_backend) {
+            let name = print::name(workload);
+            return Ok(Some(Finding::pending(
+                format!("has no pods: {kind}/{name} is scaled to 0"),
+                format!("`xebec scale {kind}/{name} --replicas=1` starts one"),
+            )));
+        }
+    }
+    Ok(None)
 }
 
 /// A pod may listen on ports that it does not declare, and the reverse, so a TCP port is tested with a connection.

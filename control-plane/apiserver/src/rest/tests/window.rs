@@ -52,6 +52,26 @@ async fn master_filters_sorts_and_counts() {
 }
 
 #[tokio::test]
+async fn restarting_and_terminating_pods_are_found() {
+    let fixture = Fixture::new().await;
+    let app = with_pods(&fixture).await;
+    let db = "/api/v1/namespaces/default/pods/db";
+    for (restarts, minutes_ready, expected) in [(1, 1, 0), (2, 1, 1), (2, 11, 0)] {
+        let since = fixture.registry.now() - jiff::SignedDuration::from_mins(minutes_ready);
+        let patch = json!({"status": {
+            "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": since.to_string()}],
+            "containerStatuses": [{"name": "c", "restartCount": restarts}],
+        }});
+        assert_eq!(call(&app, "PATCH", &format!("{db}/status"), &[], patch.to_string()).await.0, 200);
+        let (_, window) = call(&app, "GET", "/api/v1/pods?restarting=1", &[ACCEPT], "").await;
+        assert_eq!(window["count"], expected, "{patch}");
+    }
+    assert_eq!(call(&app, "DELETE", db, &[], "").await.0, 200);
+    let (_, window) = call(&app, "GET", "/api/v1/pods", &[ACCEPT], "").await;
+    assert_eq!([&window["count"], &window["unhealthy"], &window["terminating"]], [4, 3, 1]);
+}
+
+#[tokio::test]
 async fn bad_parameters_and_unauthorized_users_are_refused() {
     let fixture = Fixture::new().await;
     for (user, query, code, message) in [

@@ -9,6 +9,8 @@ use xebec_model::pod::Phase;
 
 /// A deletion that is overdue by this much is stuck.
 const DELETION_MARGIN: SignedDuration = SignedDuration::from_secs(60);
+/// A container that has run for this long is out of its crash loop, as for the restart back-off.
+const STABLE_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
 /// Returns whether the object is healthy, if that is known without decoding it.
 pub(super) fn without_decoding(kind: &Kind, object: &Object, now: Timestamp) -> Option<bool> {
@@ -47,6 +49,12 @@ pub(super) fn is_healthy(kind: &Kind, object: &Value) -> bool {
         ("discovery.k8s.io", "endpointslices") => object["endpoints"].as_array().is_some_and(|all| !all.is_empty()),
         _ => !has("Ready", "False") && !has("Available", "False"),
     }
+}
+
+/// Whether a ready pod may be between two crashes.
+pub(super) fn is_restarting(object: &Object, now: Timestamp) -> bool {
+    let restarted = object.pod().filter(|pod| pod.ready && pod.all_restarts > 1);
+    restarted.and_then(|pod| pod.ready_since).is_some_and(|since| now.duration_since(since) < STABLE_AFTER)
 }
 
 /// Whether a built-in workload controls the object, and so shows its problems.

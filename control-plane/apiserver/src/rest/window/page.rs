@@ -32,6 +32,7 @@ pub(super) struct WindowQuery {
     owner_uid: String,
     words: Vec<String>,
     only_unhealthy: bool,
+    only_restarting: bool,
     only_standalone: bool,
     nodes: Vec<String>,
 }
@@ -61,6 +62,7 @@ impl WindowQuery {
             owner_uid: query.text("ownerUid").to_owned(),
             words,
             only_unhealthy: query.flag("unhealthy"),
+            only_restarting: query.flag("restarting"),
             only_standalone: query.flag("standalone"),
             nodes: query.all("totalsOfNode"),
         })
@@ -107,6 +109,8 @@ pub(super) struct Document {
     columns: Value,
     count: usize,
     unhealthy: usize,
+    /// Being deleted, and not overdue.
+    terminating: usize,
     totals: Totals,
     node_totals: BTreeMap<String, Totals>,
     offset: usize,
@@ -140,7 +144,11 @@ impl<'a> Page<'a> {
             return;
         }
         self.document.count += 1;
-        self.document.unhealthy += usize::from(!self.is_healthy(&stored));
+        if !self.is_healthy(&stored) {
+            self.document.unhealthy += 1;
+        } else if stored.object.meta().deletion_timestamp.is_some() {
+            self.document.terminating += 1;
+        }
         self.document.totals.add(&stored.object);
         let node = stored.object.pod().and_then(|pod| pod.node.as_deref());
         if let Some(totals) = node.and_then(|node| self.document.node_totals.get_mut(node)) {
@@ -175,6 +183,7 @@ impl<'a> Page<'a> {
         (query.name_part.is_empty() || meta.name.to_lowercase().contains(&query.name_part))
             && (query.owner_uid.is_empty() || meta.owner_references.iter().any(|owner| owner.uid == query.owner_uid))
             && !(query.only_standalone && health::has_workload(&stored.object))
+            && (!query.only_restarting || health::is_restarting(&stored.object, self.now))
             && !(query.only_unhealthy && self.is_healthy(stored))
             && (query.words.is_empty() || self.has_words(stored))
     }
