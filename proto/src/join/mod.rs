@@ -113,7 +113,10 @@ impl JoinError {
             Self::Refused { status } => {
                 matches!(
                     status.code(),
-                    tonic::Code::Unavailable | tonic::Code::DeadlineExceeded | tonic::Code::Cancelled
+                    tonic::Code::Unavailable
+                        | tonic::Code::DeadlineExceeded
+                        | tonic::Code::Cancelled
+                        | tonic::Code::ResourceExhausted
                 )
             }
             _ => false,

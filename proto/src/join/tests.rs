@@ -97,3 +97,11 @@ async fn token_is_sent_to_the_right_cluster() {
     let received = received.await.unwrap();
     assert!(received.windows(9).any(|bytes| bytes == b"topsecret"), "the listener must have received the token secret");
 }
+
+#[test]
+fn busy_master_is_tried_again_but_a_rejection_is_final() {
+    for (http_status, expected) in [(429, true), (503, true), (504, true), (400, false), (401, false), (403, false)] {
+        let status = Box::new(crate::status::to_tonic(http_status, Bytes::new(), ""));
+        assert_eq!(JoinError::Refused { status }.is_transient(), expected, "{http_status}");
+    }
+}
