@@ -82,20 +82,20 @@ function watch<T>(path: string, update: (change: (last: Remote<Rows<T>>) => Remo
   };
 }
 
-/** While only `view` changes, the previous rows stay until the new ones arrive. */
+/** While only `view` changes, the previous rows stay, as `isStale`, until the new ones arrive. */
 export function useWindow<T = unknown>(
   { resource, namespace = "", ...selectors }: Selection,
   view: View,
-): Remote<Rows<T>> {
+): Remote<Rows<T>> & { isStale?: boolean } {
   const collection = collectionPath(resource, namespace);
   const selection = withQuery(collection, selectors);
   const path = withQuery(collection, { watch: true, includeObject: "None", ...selectors, ...view });
-  const [state, setState] = useState<Remote<Rows<T>> & { selection?: string }>({});
+  const [state, setState] = useState<Remote<Rows<T>> & { selection?: string; path?: string }>({});
   const isShown = useStore(isVisible);
   useEffect(() => {
     if (!isShown) return undefined;
     return watch<T>(path, (change) =>
-      setState((last) => ({ ...change(last.selection === selection ? last : {}), selection })),
+      setState((last) => ({ ...change(last.selection === selection ? last : {}), selection, path })),
     );
   }, [path, selection, isShown]);
   const { error } = state;
@@ -104,7 +104,7 @@ export function useWindow<T = unknown>(
     outages.set([...outages.get(), error]);
     return () => outages.set(outages.get().filter((other) => other !== error));
   }, [error]);
-  return state.selection === selection ? state : {};
+  return state.selection === selection ? { ...state, isStale: state.path !== path } : {};
 }
 
 export function cell(rows: Rows, row: Row, column: string): string {

@@ -19,7 +19,7 @@ const THROTTLE_MS = 150;
 
 interface TableState {
   selection: Selection;
-  remote: Remote<Rows>;
+  remote: Remote<Rows> & { isStale?: boolean };
   /** Changes when the table must return to its top. */
   order: string;
   setOffset: (offset: number) => void;
@@ -146,10 +146,10 @@ export function Table({ table, extra = [] }: { table: TableState; extra?: Column
   const [search, setSearch] = useParameter("search");
   const [unhealthy, setUnhealthy] = useParameter("unhealthy");
   const [wide, setWide] = useParameter("wide");
-  const { data } = table.remote;
+  const { data, isStale } = table.remote;
   const plural = findKind(table.selection.resource)?.plural ?? "objects";
   return (
-    <div class="panel">
+    <div class="panel" aria-busy={isStale}>
       <div class="toolbar">
         <SearchField label="Filter by name, status or label" value={search} onInput={setSearch} />
         <Checkbox

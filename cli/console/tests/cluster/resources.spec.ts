@@ -17,7 +17,7 @@ test("a table of custom resources scrolls, sorts and filters without loading all
     spec: { weight, cargo: "olives" },
   }));
   xebec("create -n harbour -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
-  const { visit } = await signIn();
+  const { visit, process: server } = await signIn();
   await visit("/resources");
   await page.getByRole("link", { name: "Crates" }).click();
   await expect(page.getByText("200 in total")).toBeVisible();
@@ -32,8 +32,12 @@ test("a table of custom resources scrolls, sorts and filters without loading all
   await expect(card(page, "Details")).toBeVisible();
   await page.goBack();
   await expect(names.getByText("crate-199")).toBeInViewport();
+  server.kill("SIGSTOP");
   await page.getByRole("searchbox").pressSequentially("crate-77");
+  await expect(page.locator(".grid")).toHaveCSS("opacity", "0.4");
+  server.kill("SIGCONT");
   await expect(names).toHaveText(["crate-77"]);
+  await expect(page.locator(".grid")).toHaveCSS("opacity", "1");
   xebec("delete crate crate-77 -n harbour");
   await expect(page.getByText("No crates match the filter")).toBeVisible();
 });
