@@ -1,7 +1,7 @@
 //! Renews a Lease in `kube-node-lease` for each node that sends heartbeats, for users and tools that read these Leases.
 //!
-//! Node liveness is decided from heartbeats, which the masters hold in memory; Xebec itself does not read the Leases.
-//! So the leader renews them for all nodes, and infrequently: thousands of nodes cost a few dozen writes per second.
+//! The liveness of these nodes is decided from heartbeats, which the masters hold in memory. So the leader renews their
+//! Leases infrequently: thousands of nodes cost a few dozen writes per second. Nodes without an agent renew their own.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,13 +12,11 @@ use xebec_model::value::text;
 use crate::action::{Action, Outcome};
 use crate::key::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
+use crate::state::agentless::{AGENT_LEASE_SECONDS, NODE_LEASE_NAMESPACE as NAMESPACE};
 use crate::state::{ClusterState, Entry, Transition};
 use crate::time::{ClockReading, parse};
 
-const NAMESPACE: &str = "kube-node-lease";
 const RENEW_INTERVAL: Duration = Duration::from_secs(60);
-/// Two renewal intervals, so that the Lease stays valid when a new leader is late with the next renewal.
-const LEASE_DURATION_SECONDS: u64 = 2 * RENEW_INTERVAL.as_secs();
 /// How often a node without heartbeats is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -36,12 +34,15 @@ pub(crate) fn interest(_: &ClusterState, change: &Transition<'_>, keys: &mut BTr
 
 pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef, now: ClockReading) -> Outcome {
     let Some(node) = state.get(object) else { return Outcome::default() };
+    let lease = state.get(&ObjectRef::new(Resource::LEASES, NAMESPACE, &object.name));
+    if lease.is_some() && state.agentless_alive_until(&object.name).is_some() {
+        return Outcome::requeue_after(RENEW_INTERVAL);
+    }
     let since_heartbeat = now.uptime.saturating_sub(state.last_heartbeat(&object.name));
     let is_alive = state.has_heartbeat(&object.name) && since_heartbeat < state.settings().node_monitor_grace;
     if !is_alive || state.get(&ObjectRef::cluster(Resource::NAMESPACES, NAMESPACE)).is_none() {
         return Outcome::requeue_after(RECHECK_INTERVAL);
     }
-    let lease = state.get(&ObjectRef::new(Resource::LEASES, NAMESPACE, &object.name));
     match lease.and_then(|lease| until_renewal(lease, now)) {
         Some(remaining) => Outcome::requeue_after(remaining),
         None => Outcome { actions: vec![renew(node, lease, now)], requeue: Some(RENEW_INTERVAL) },
@@ -56,8 +57,7 @@ fn until_renewal(lease: &Entry, now: ClockReading) -> Option<Duration> {
 
 fn renew(node: &Entry, lease: Option<&Entry>, now: ClockReading) -> Action {
     let (meta, name) = (node.meta(), &*node.reference.name);
-    let spec =
-        json!({"holderIdentity": name, "leaseDurationSeconds": LEASE_DURATION_SECONDS, "renewTime": now.rfc3339()});
+    let spec = json!({"holderIdentity": name, "leaseDurationSeconds": AGENT_LEASE_SECONDS, "renewTime": now.rfc3339()});
     if let Some(lease) = lease {
         return Action::Patch { target: lease.exact_target(), status: false, patch: json!({ "spec": spec }) };
     }

@@ -3,6 +3,7 @@
 //! Objects share their bytes with the watch cache. The few fields that are read often are parsed once per change and
 //! stored with the object. Indexes are updated incrementally and never rebuilt.
 
+pub(crate) mod agentless;
 mod buckets;
 mod catalogue;
 mod change;
@@ -31,6 +32,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agentless::{AgentlessNodes, NODE_LEASE_NAMESPACE};
 use catalogue::KnownKinds;
 pub use catalogue::StateCatalogue;
 pub use change::{ObjectChange, Transition};
@@ -120,6 +122,7 @@ pub struct ClusterState {
     deleted_pods: DeletedPods,
     revision: u64,
     heartbeats: BTreeMap<Arc<str>, Duration>,
+    agentless: AgentlessNodes,
     isolation: Isolation,
     failures: BTreeMap<Key, ActionFailure>,
     usage: BTreeMap<ObjectRef, PodUsage>,
@@ -148,6 +151,7 @@ impl ClusterState {
             deleted_pods: DeletedPods::default(),
             revision: 0,
             heartbeats: BTreeMap::new(),
+            agentless: AgentlessNodes::default(),
             isolation: Isolation::Never,
             failures: BTreeMap::new(),
             usage: BTreeMap::new(),
@@ -183,7 +187,27 @@ impl ClusterState {
         self.update_missing_nodes(&change.object, before.as_deref(), now);
         self.update_taint_times(&change.object, now);
         self.update_daemon_nodes(&change.object, before.as_deref());
+        self.update_agentless_nodes(&change.object, before.as_deref(), now);
         (before, decode_error)
+    }
+
+    fn update_agentless_nodes(&mut self, object: &ObjectRef, before: Option<&Entry>, now: ClockReading) {
+        let is_node_lease = object.resource == Resource::LEASES && *object.namespace == *NODE_LEASE_NAMESPACE;
+        if !is_node_lease && object.resource != Resource::NODES {
+            return;
+        }
+        let after = self.objects.get(object).map(|entry| &**entry);
+        if after.is_none() && !self.objects.contains_key(&ObjectRef::cluster(Resource::NODES, &object.name)) {
+            self.agentless.forget(&object.name);
+            self.heartbeats.remove(&object.name);
+        } else if !self.has_heartbeat(&object.name) {
+            self.agentless.observe(&Transition { object, before, after }, now.uptime);
+        }
+    }
+
+    /// Returns the leader uptime until which a node without an agent is alive, or `None` for any other node.
+    pub(crate) fn agentless_alive_until(&self, node: &str) -> Option<Duration> {
+        self.agentless.alive_until(node).filter(|_| !self.has_heartbeat(node))
     }
 
     fn update_daemon_nodes(&mut self, object: &ObjectRef, before: Option<&Entry>) {

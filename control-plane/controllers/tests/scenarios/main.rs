@@ -4,6 +4,7 @@
 // Tests may panic on unexpected errors.
 #![allow(clippy::unwrap_used)]
 
+mod agentless_nodes;
 mod auth;
 mod costs;
 mod deletion;

@@ -10,6 +10,8 @@
 //! A node is unreachable when no master receives its heartbeats. Only the leader sets and clears the Unknown
 //! conditions. The session that writes the node's reports leaves Unknown conditions alone, so the state does not flap.
 //!
+//! A node without an agent lives by its Lease (`state/agentless.rs`), and replaces its Unknown conditions itself.
+//!
 //! If all nodes stop sending heartbeats at once, it is more likely that the masters are partitioned. The nodes become
 //! Unknown, but their pods stay Ready: otherwise nodes would find every Service empty when they reconnect.
 //!
@@ -81,7 +83,8 @@ struct MonitoredNode<'a> {
 pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef, now: ClockReading) -> Outcome {
     let Some(node) = monitored_node(state, object, now) else { return Outcome::default() };
     let mut outcome = Outcome { actions: Vec::new(), requeue: node.grace_remaining };
-    let partition_grace = node.grace_remaining.is_none().then(|| partition_grace(state, now)).flatten();
+    let has_agent = state.agentless_alive_until(&object.name).is_none();
+    let partition_grace = (has_agent && node.grace_remaining.is_none()).then(|| partition_grace(state, now)).flatten();
     let timing = partition_grace.map_or_else(|| zone::eviction_timing(state, &node, now), EvictionTiming::In);
     let desired = taints::desired(node.info, timing == EvictionTiming::Now);
     let is_unknown = node.info.readiness == Readiness::Unknown;
@@ -90,7 +93,7 @@ pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef, now: ClockRead
         Some(_) if is_unknown && state.has_heartbeat(&object.name) => {
             outcome.actions.push(status::clear_unknown(&node))
         }
-        Some(_) if is_unknown => outcome.requeue_within(Some(HEARTBEAT_INTERVAL)),
+        Some(_) if is_unknown && has_agent => outcome.requeue_within(Some(HEARTBEAT_INTERVAL)),
         _ => outcome.actions.extend(taints::reconcile_taints(&node, &desired, now)),
     }
     if let EvictionTiming::In(wait) = timing {
@@ -118,7 +121,10 @@ fn partition_grace(state: &ClusterState, now: ClockReading) -> Option<Duration> 
 fn monitored_node<'a>(state: &'a ClusterState, object: &ObjectRef, now: ClockReading) -> Option<MonitoredNode<'a>> {
     let entry = state.get(object)?;
     let since_heartbeat = now.uptime.saturating_sub(state.last_heartbeat(&object.name));
-    let grace_remaining =
-        state.settings().node_monitor_grace.checked_sub(since_heartbeat).filter(|remaining| !remaining.is_zero());
+    let grace_remaining = match state.agentless_alive_until(&object.name) {
+        Some(until) => until.checked_sub(now.uptime),
+        None => state.settings().node_monitor_grace.checked_sub(since_heartbeat),
+    };
+    let grace_remaining = grace_remaining.filter(|remaining| !remaining.is_zero());
     Some(MonitoredNode { entry, info: entry.facts.node()?, grace_remaining })
 }
