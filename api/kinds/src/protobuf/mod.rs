@@ -1,7 +1,7 @@
-//! Converts protobuf request bodies to the JSON that the rest of the API uses.
+//! Converts between protobuf bodies and the JSON that the rest of the API uses.
 //!
-//! Typed Go clients send built-in kinds as protobuf. There are no generated messages here: the schema gives the tag and
-//! type of each field. Responses are always JSON, which every client accepts.
+//! Typed Go clients exchange built-in kinds as protobuf. There are no generated messages here: the schema gives the tag
+//! and type of each field. [`decode`] reads requests, and [`Message`] writes responses.
 //!
 //! ```text
 //!  k8s\0 · Unknown { TypeMeta { apiVersion, kind }, raw } ─ envelope ─► type in the schema
@@ -14,11 +14,16 @@
 //! Bodies are untrusted: size and depth are limited, and any malformed input is an error.
 
 mod envelope;
+mod json_cursor;
 mod message;
+mod response;
 mod scalar;
+mod transcode;
 mod wire;
+mod writer;
 
 pub use envelope::{MEDIA_TYPE, decode};
+pub use response::{Message, WATCH_MEDIA_TYPE, list_head, list_metadata};
 
 /// The error for an invalid protobuf body.
 #[derive(Debug, PartialEq, thiserror::Error)]

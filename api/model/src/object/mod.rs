@@ -58,6 +58,8 @@ struct Decoded {
     meta: Meta,
     /// Decoded on first use.
     info: OnceLock<KindInfo>,
+    /// Encoded on first use. `None` if the object has no protobuf encoding.
+    protobuf: OnceLock<Option<Box<[u8]>>>,
     decode_count: AtomicU32,
 }
 
@@ -95,7 +97,8 @@ impl Object {
 
     fn new(bytes: Bytes, meta: Meta, info: OnceLock<KindInfo>) -> Result<Self, ObjectError> {
         let metadata_offset = find_metadata(&bytes).ok_or(ObjectError::NoMetadata)?;
-        Ok(Self { bytes, decoded: Arc::new(Decoded { meta, info, decode_count: AtomicU32::new(1) }), metadata_offset })
+        let decoded = Decoded { meta, info, protobuf: OnceLock::new(), decode_count: AtomicU32::new(1) };
+        Ok(Self { bytes, decoded: Arc::new(decoded), metadata_offset })
     }
 
     pub fn bytes(&self) -> &Bytes {
@@ -160,6 +163,15 @@ impl Object {
     /// once.
     pub fn decode_count(&self) -> u32 {
         self.decoded.decode_count.load(Ordering::Relaxed)
+    }
+
+    /// Returns the protobuf encoding that all clones share. The first call computes it from the bytes with `encode`.
+    pub fn protobuf_or_init(&self, encode: impl FnOnce(&[u8]) -> Option<Box<[u8]>>) -> Option<&[u8]> {
+        let encode = || {
+            self.decoded.decode_count.fetch_add(1, Ordering::Relaxed);
+            encode(&self.bytes)
+        };
+        self.decoded.protobuf.get_or_init(encode).as_deref()
     }
 
     /// Returns the bytes of a top-level member, such as `spec`.
@@ -403,6 +415,6 @@ mod tests {
     #[test]
     fn decoded_data_stays_small() {
         let counts = 2 * size_of::<usize>();
-        assert!(counts + size_of::<Decoded>() <= 320, "{} bytes for each object", counts + size_of::<Decoded>());
+        assert!(counts + size_of::<Decoded>() <= 384, "{} bytes for each object", counts + size_of::<Decoded>());
     }
 }

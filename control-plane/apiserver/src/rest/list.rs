@@ -10,8 +10,8 @@ use xebec_kinds::Kind;
 use xebec_kinds::table::{self, IncludeObject};
 use xebec_model::Status;
 
-use super::negotiate::{self, ResponseForm};
-use super::{RestRequest, postprocess, respond};
+use super::negotiate::{self, Negotiated, ResponseForm};
+use super::{RestRequest, postprocess, protobuf_list, respond};
 use crate::registry::{Items, Listing, Scope, Stored};
 
 /// Minimum size of a response chunk.
@@ -19,12 +19,21 @@ const CHUNK_BYTES: usize = 32 * 1024;
 
 /// Serves a page of a collection.
 pub(super) async fn serve(call: &RestRequest, scope: &Scope) -> Result<Response, Status> {
-    let form = negotiate::form(&call.headers)?;
+    let Negotiated { form, protobuf } = negotiate::for_kind(&call.headers, scope.kind)?;
     let options = call.query.list(scope.kind)?;
     let include = call.query.include_object()?;
     let listing = call.state.registry.list_lazy(&call.cx, scope, &options).await?;
     let format = ListFormat { kind: scope.kind, form, include, now: call.state.registry.now() };
-    Ok(list_response(ListChunks::new(format, &metadata(&listing), listing.items)).await)
+    let metadata = metadata(&listing);
+    let Listing { mut items, revision, continue_token, remaining } = listing;
+    if let Some(part) = protobuf {
+        let listing = Listing { items: items.collect().await, revision, continue_token, remaining };
+        match protobuf_list::respond(scope.kind, part, listing).await {
+            Ok(response) => return Ok(response),
+            Err(objects) => items = objects.into(),
+        }
+    }
+    Ok(list_response(ListChunks::new(format, &metadata, items)).await)
 }
 
 /// Builds the list of objects that a collection delete removed or marked.

@@ -2,8 +2,8 @@
 //!
 //! There is a single handler. It parses the path, looks up the kind in the kind table, turns method and query into a
 //! verb with options, and calls the registry. Apart from pod streams, nothing here depends on a specific kind. It adds
-//! the HTTP layer: content negotiation (JSON, Table, PartialObjectMetadata), body size limits, streaming, and errors as
-//! Status objects.
+//! the HTTP layer: content negotiation (JSON, protobuf, Table, PartialObjectMetadata), body size limits, streaming, and
+//! errors as Status objects.
 //!
 //! ```text
 //!  request ─► path ─┬─ /apis/GROUP/VERSION/… of an aggregated API server ─► that server
@@ -28,6 +28,7 @@ mod objects;
 mod openapi;
 mod openid;
 mod postprocess;
+mod protobuf_list;
 mod proxy;
 mod resource_metrics;
 mod respond;

@@ -1,9 +1,13 @@
-//! Content negotiation: the object, a Table, or only its metadata.
+//! Content negotiation: the object, a Table, or only its metadata, as JSON or protobuf.
 
 use http::HeaderMap;
 use http::header::ACCEPT;
+use xebec_kinds::Kind;
+use xebec_kinds::protobuf::{self, Message};
 use xebec_model::Status;
 use xebec_proto::headers::list_items;
+
+use crate::cache::Stored;
 
 /// The representation of objects in a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,6 +18,38 @@ pub(crate) enum ResponseForm {
     Table,
     /// PartialObjectMetadata.
     Partial,
+}
+
+/// How much of each object a protobuf response holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    Whole,
+    Metadata,
+}
+
+impl Part {
+    /// Returns `None` if the object cannot be encoded.
+    pub(super) fn message(self, stored: &Stored) -> Option<Message<'_>> {
+        let message = Message::of(&stored.object, stored.revision)?;
+        Some(match self {
+            Part::Whole => message,
+            Part::Metadata => message.metadata_only(),
+        })
+    }
+}
+
+/// The representation of objects in a response, and their encoding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Negotiated {
+    pub(super) form: ResponseForm,
+    /// `None` for JSON.
+    pub(super) protobuf: Option<Part>,
+}
+
+impl Negotiated {
+    pub(super) fn json(form: ResponseForm) -> Negotiated {
+        Negotiated { form, protobuf: None }
+    }
 }
 
 const OFFERED: &[&str] = &[
@@ -51,9 +87,20 @@ impl<'a> MediaRange<'a> {
     }
 
     fn form(&self) -> Option<ResponseForm> {
-        if !self.accepts_json() {
-            return None;
-        }
+        self.requested_form().filter(|_| self.accepts_json())
+    }
+
+    fn protobuf_form(&self) -> Option<Negotiated> {
+        let form = self.requested_form().filter(|_| self.media_type == protobuf::MEDIA_TYPE)?;
+        let part = match form {
+            ResponseForm::Object => Part::Whole,
+            ResponseForm::Partial => Part::Metadata,
+            ResponseForm::Table => return None,
+        };
+        Some(Negotiated { form, protobuf: Some(part) })
+    }
+
+    fn requested_form(&self) -> Option<ResponseForm> {
         let is_meta_group = self.parameter("g") == "meta.k8s.io" && matches!(self.parameter("v"), "v1" | "v1beta1");
         match self.parameter("as") {
             "" => Some(ResponseForm::Object),
@@ -76,6 +123,16 @@ pub(crate) fn form(headers: &HeaderMap) -> Result<ResponseForm, Status> {
         return Ok(ResponseForm::Object);
     }
     ranges.iter().find_map(MediaRange::form).ok_or_else(|| Status::not_acceptable(OFFERED))
+}
+
+/// Like [`form`], but also offers protobuf if the kind is built in.
+pub(super) fn for_kind(headers: &HeaderMap, kind: &Kind) -> Result<Negotiated, Status> {
+    let ranges = accepted(headers);
+    if ranges.is_empty() || kind.custom.is_some() {
+        return form(headers).map(Negotiated::json);
+    }
+    let chosen = ranges.iter().find_map(|range| range.form().map(Negotiated::json).or_else(|| range.protobuf_form()));
+    chosen.ok_or_else(|| Status::not_acceptable(&[OFFERED, &[protobuf::MEDIA_TYPE]].concat()))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use xebec_kinds::{Kind, schema, table};
 use xebec_model::encoding::decode::{self, Lenient};
 use xebec_model::{Status, Subresource};
 
-use super::negotiate::{self, ResponseForm};
+use super::negotiate::{self, Negotiated, ResponseForm};
 use super::{RestRequest, body, list, logs, respond, streams, watch, window};
 use crate::registry::{ApplyConfiguration, DeleteOptions, FieldValidation, Patch, Scope, Stored, Target, WriteOptions};
 use crate::request::path::Resource;
@@ -67,7 +67,7 @@ async fn object(call: RestRequest, target: Target, body: Body) -> Result<Respons
     }
     match (&call.method, target.subresource) {
         (&Method::GET, _) => {
-            let form = negotiate::form(&call.headers)?;
+            let form = negotiate::for_kind(&call.headers, target.kind)?;
             let stored = call.state.registry.get_fresh(&call.cx, &target, call.query.get_freshness()?).await?;
             render(&call, StatusCode::OK, form, &target, &stored)
         }
@@ -80,8 +80,8 @@ async fn object(call: RestRequest, target: Target, body: Body) -> Result<Respons
 }
 
 async fn create(call: &RestRequest, target: Target, body: Body) -> Result<Response, Status> {
-    let (form, options) = (negotiate::form(&call.headers)?, write_options(call)?);
-    if form != ResponseForm::Object && !target.kind.is_stored() {
+    let (form, options) = (negotiate::for_kind(&call.headers, target.kind)?, write_options(call)?);
+    if form.form != ResponseForm::Object && !target.kind.is_stored() {
         return Err(Status::not_acceptable(&["application/json"]));
     }
     if target.kind.is_namespaced() && target.namespace.is_none() {
@@ -100,7 +100,7 @@ async fn create(call: &RestRequest, target: Target, body: Body) -> Result<Respon
 }
 
 async fn update(call: &RestRequest, target: &Target, body: Body) -> Result<Response, Status> {
-    let (form, options) = (negotiate::form(&call.headers)?, write_options(call)?);
+    let (form, options) = (negotiate::for_kind(&call.headers, target.kind)?, write_options(call)?);
     let body = decoded(call, target, &options, body).await?;
     let stored = call.state.registry.update(&call.cx, target, body, &options).await?;
     render(call, StatusCode::OK, form, target, &stored)
@@ -115,7 +115,7 @@ async fn patch(call: &RestRequest, target: &Target, body: Body) -> Result<Respon
             PatchKind::from_media_type(named).ok_or_else(|| Status::unsupported_media_type(named, &supported))?
         }
     };
-    let (form, options) = (negotiate::form(&call.headers)?, write_options(call)?);
+    let (form, options) = (negotiate::for_kind(&call.headers, target.kind)?, write_options(call)?);
     call.query.reject_force()?;
     let bytes = body::read(body, call.cx.deadline).await?;
     let patch = Patch { kind, body: check_duplicates(call, None, &options, decode::lenient_json(&bytes)?)? };
@@ -124,7 +124,8 @@ async fn patch(call: &RestRequest, target: &Target, body: Body) -> Result<Respon
 }
 
 async fn apply(call: &RestRequest, target: &Target, body: Body) -> Result<Response, Status> {
-    let (form, options, force) = (negotiate::form(&call.headers)?, call.query.write()?, call.query.flag("force"));
+    let (form, options, force) =
+        (negotiate::for_kind(&call.headers, target.kind)?, call.query.write()?, call.query.flag("force"));
     let bytes = body::read(body, call.cx.deadline).await?;
     let configuration =
         ApplyConfiguration { body: check_duplicates(call, None, &options, decode::lenient(&bytes)?)?, force };
@@ -198,11 +199,14 @@ fn check_duplicates(
 fn render(
     call: &RestRequest,
     code: StatusCode,
-    form: ResponseForm,
+    negotiated: Negotiated,
     target: &Target,
     stored: &Stored,
 ) -> Result<Response, Status> {
-    Ok(match form {
+    if let Some(message) = negotiated.protobuf.and_then(|part| part.message(stored)) {
+        return Ok(respond::protobuf(code, message.to_body()));
+    }
+    Ok(match negotiated.form {
         ResponseForm::Object => respond::json_bytes(code, stored.to_json()),
         ResponseForm::Partial => respond::json(code, &table::partial(&stored.to_value())),
         ResponseForm::Table => {

@@ -11,10 +11,11 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, StatusCode};
 use http_body::{Frame, SizeHint};
 use serde_json::Value;
-use xebec_kinds::Kind;
+use xebec_kinds::{Kind, protobuf};
 use xebec_model::{Details, Status};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
+const PROTOBUF: HeaderValue = HeaderValue::from_static(protobuf::MEDIA_TYPE);
 const NO_CACHE: HeaderValue = HeaderValue::from_static("no-cache, private");
 
 fn with_body(code: StatusCode, content_type: HeaderValue, body: Body) -> Response {
@@ -56,6 +57,20 @@ pub(super) fn json_stream(stream: impl Stream<Item = Bytes> + Send + 'static) ->
 /// Streams JSON of at least `min_size` bytes.
 pub(super) fn json_of_size(stream: impl Stream<Item = Bytes> + Send + 'static, min_size: u64) -> Response {
     with_body(StatusCode::OK, JSON, Body::new(MinSizeBody { inner: stream_body(stream), min_size }))
+}
+
+pub(super) fn protobuf(code: StatusCode, body: Vec<u8>) -> Response {
+    with_body(code, PROTOBUF, Body::from(body))
+}
+
+/// Streams protobuf of at least `min_size` bytes.
+pub(super) fn protobuf_of_size(stream: impl Stream<Item = Bytes> + Send + 'static, min_size: u64) -> Response {
+    with_body(StatusCode::OK, PROTOBUF, Body::new(MinSizeBody { inner: stream_body(stream), min_size }))
+}
+
+/// Streams the frames of a protobuf watch.
+pub(super) fn protobuf_watch(stream: impl Stream<Item = Bytes> + Send + 'static) -> Response {
+    with_body(StatusCode::OK, HeaderValue::from_static(protobuf::WATCH_MEDIA_TYPE), stream_body(stream))
 }
 
 /// A body with a lower bound on its size.

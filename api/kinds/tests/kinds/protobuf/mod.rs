@@ -1,6 +1,7 @@
 //! Tests that a protobuf body decodes to the JSON that the same client would have sent.
 
 mod encoder;
+mod responses;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};

@@ -8,6 +8,7 @@ mod kind_specific;
 pub(crate) mod kubectl;
 mod patches;
 mod policies;
+mod protobuf;
 mod tokens;
 mod watch_paths;
 mod window;
