@@ -1,12 +1,14 @@
 //! `cargo xtask bench`: benchmarks Xebec against other implementations on this machine.
 
 use std::path::PathBuf;
+use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use cargo_metadata::Message;
 use clap::{Args, Subcommand};
-use xebec_integration_tests::artifacts::release_build;
+use xebec_integration_tests::artifacts::{release_build, workspace};
 use xebec_integration_tests::binaries::peers;
-use xebec_integration_tests::binaries::peers::Peers;
+use xebec_integration_tests::binaries::peers::{Kwok, Peers};
 
 use crate::{cargo, setup};
 
@@ -20,6 +22,9 @@ pub(crate) enum Comparison {
     /// Compare the scheduler with kube-scheduler on Xebec's API server: pods per second for each workload, skew, and
     /// Xebec's decision speed in isolation
     Scheduler(SchedulerOptions),
+    /// Compare the whole control plane with Kubernetes', under KWOK and client-go: start, rest, pod density, churn,
+    /// informers
+    Cluster(ClusterOptions),
     /// Measure three masters with thousands of simulated nodes: joining, idle load, pod startup, node loss
     Scale(ScaleOptions),
     /// Measure a whole cluster under CPU load, with etcd as the baseline: leader changes, write gaps, rollouts, node
@@ -76,6 +81,19 @@ impl SchedulerOptions {
 }
 
 #[derive(Args)]
+pub(crate) struct ClusterOptions {
+    /// Benchmark options, such as `--alone`, `--nodes 1000` or `--charts`; `-- --help` lists them
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    options: Vec<String>,
+}
+
+impl ClusterOptions {
+    fn has(&self, flag: &str) -> bool {
+        self.options.iter().any(|option| option.split('=').next() == Some(flag))
+    }
+}
+
+#[derive(Args)]
 pub(crate) struct ScaleOptions {
     /// Benchmark options: `--full` uses 5,000 nodes and 150,000 pods; `-- --help` lists them
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -128,6 +146,7 @@ pub(crate) fn run(comparison: &Comparison) -> Result<()> {
         Comparison::Store(options) => store(options),
         Comparison::Api(options) => api(options),
         Comparison::Scheduler(options) => scheduler(options),
+        Comparison::Cluster(options) => cluster(options),
         Comparison::Scale(options) => scale(options),
         Comparison::Busy(options) => busy(options),
         Comparison::Node(options) => node(options),
@@ -171,6 +190,22 @@ fn scheduler(options: &SchedulerOptions) -> Result<()> {
     cargo::step("scheduler in isolation", &[&throughput_example[..], &PROFILE].concat())
 }
 
+fn cluster(options: &ClusterOptions) -> Result<()> {
+    eprintln!("── building KWOK, the load and etcd into target/peers; the first build is slow");
+    let kwok = Kwok::build()?;
+    let mut paths = vec![("--kwok", kwok.binary), ("--kwok-module", kwok.module), ("--load", kwok.load)];
+    if !options.has("--alone") && !options.has("--kubernetes") {
+        let bin = peers::control_plane().context("install Kubernetes, or pass `--kubernetes DIR`")?;
+        paths.push(("--kubernetes", bin));
+    }
+    // conda-forge has only etcd 3.4, with which kube-apiserver cannot serve lists from its cache.
+    if !options.has("--alone") && !options.has("--etcd") {
+        paths.push(("--etcd", peers::etcd()?));
+    }
+    let binary_flags = paths.iter().map(|(flag, path)| format!("{flag}={}", path.display()));
+    compare("xebec-bench-cluster", &WITH_XEBEC, binary_flags.chain(options.options.iter().cloned()))
+}
+
 fn scale(options: &ScaleOptions) -> Result<()> {
     compare("xebec-bench-scale", &WITH_XEBEC, options.options.iter().cloned())
 }
@@ -206,11 +241,26 @@ fn network(options: &NetworkOptions) -> Result<()> {
 
 /// Builds the binaries of `packages` and runs the given benchmark binary.
 fn compare(binary: &str, packages: &[&str], arguments: impl Iterator<Item = String>) -> Result<()> {
-    cargo::step("build", &[&["build", "--bins"], &PROFILE[..], packages].concat())?;
-    let arguments: Vec<String> = arguments.collect();
-    let run = ["run", "--quiet", "--package", "xebec-bench", "--bin", binary];
-    let run = run.into_iter().chain(PROFILE).chain(["--"]).chain(arguments.iter().map(String::as_str));
-    cargo::step("compare", &run.collect::<Vec<_>>())
+    let build = ["build", "--bins", "--message-format=json-render-diagnostics"];
+    let messages = cargo::output("build", &[&build[..], &PROFILE, packages].concat())?;
+    // `cargo run` selects one package, which enables other features and so would compile everything again.
+    let path = executable(&messages, binary).with_context(|| format!("cargo did not build {binary}"))?;
+    let mut command = Command::new(&path);
+    command.args(arguments).current_dir(workspace());
+    eprintln!("── compare: {command:?}");
+    let status = command.status().with_context(|| format!("start {}", path.display()))?;
+    ensure!(status.success(), "{binary} failed ({status})");
+    Ok(())
+}
+
+/// Finds the path of a binary in cargo's JSON messages.
+fn executable(messages: &str, binary: &str) -> Option<PathBuf> {
+    Message::parse_stream(messages.as_bytes()).find_map(|message| match message {
+        Ok(Message::CompilerArtifact(artifact)) if artifact.target.name == binary => {
+            artifact.executable.map(Into::into)
+        }
+        _ => None,
+    })
 }
 
 #[cfg(test)]
@@ -223,6 +273,12 @@ mod tests {
     struct Scheduler {
         #[command(flatten)]
         options: SchedulerOptions,
+    }
+
+    #[test]
+    fn cluster_flags_are_recognized_with_and_without_a_value() {
+        let options = ClusterOptions { options: ["--etcd=/e", "--alone", "--kwok-module"].map(str::to_owned).to_vec() };
+        assert_eq!(["--etcd", "--alone", "--kwok"].map(|flag| options.has(flag)), [true, true, false]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Benchmarks: the store against etcd, the API against kube-apiserver ([`api`]), the scheduler against kube-scheduler
 //! ([`scheduler`]), a whole cluster under CPU load ([`busy`]), three masters with thousands of simulated nodes
 //! ([`scale`]), a node against containerd's CRI plugin ([`node`]), and node networking against kube-proxy, CoreDNS and
-//! nginx ([`network`]).
+//! nginx ([`network`]). [`cluster`] compares the whole control plane with Kubernetes'.
 //!
 //! ```text
 //!  report ── load ── client ──HTTP/2──► xebec-store-member (member/)   one or three members
@@ -28,6 +28,7 @@ pub mod report;
 pub mod api;
 
 pub mod busy;
+pub mod cluster;
 pub mod network;
 pub mod node;
 pub mod scale;

@@ -3,13 +3,19 @@
 //!
 //! Sources and pinned versions are in `integration-tests/peers/`; the binaries are written to `target/peers/`. The
 //! first build is slow, because Kubernetes is large; later ones take a few seconds. CI does not need them.
+//!
+//! KWOK is pinned in `integration-tests/programs/kwok/`, and a whole Kubernetes control plane comes from conda-forge.
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::artifacts::workspace;
 use crate::clients::go;
+use crate::{command, conda};
+
+/// The release of conda-forge's `kubernetes-server` package.
+const PACKAGED_KUBERNETES: &str = "1.34.3";
 
 /// The paths of the upstream binaries.
 #[derive(Clone, Debug)]
@@ -47,6 +53,39 @@ pub fn coredns() -> Result<PathBuf> {
     let bin = bin()?;
     go::install(&go::compiler()?, "github.com/coredns/coredns@v1.14.7", &bin)?;
     Ok(bin.join("coredns"))
+}
+
+/// Installs kube-apiserver, kube-controller-manager and kube-scheduler from conda-forge, and returns their directory.
+pub fn control_plane() -> Result<PathBuf> {
+    let prefix = workspace().join(format!("target/peers/kubernetes-{PACKAGED_KUBERNETES}"));
+    let package = format!("kubernetes-server={PACKAGED_KUBERNETES}");
+    let bin = prefix.join("bin");
+    let is_installed = bin.join("kube-apiserver").exists() || conda::install(&package, &prefix);
+    ensure!(is_installed, "cannot install {package} from conda-forge, which needs micromamba");
+    Ok(bin)
+}
+
+/// The paths of KWOK and of the client-go load that is built with it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Kwok {
+    pub binary: PathBuf,
+    /// The directory of KWOK's sources, which include its stages.
+    pub module: PathBuf,
+    pub load: PathBuf,
+}
+
+impl Kwok {
+    /// Builds both programs.
+    pub fn build() -> Result<Kwok> {
+        let pins = workspace().join("integration-tests/programs/kwok");
+        let bin = bin()?;
+        let go = go::compiler()?;
+        go::compile(&go, &pins, go::RELEASE, &bin, &["sigs.k8s.io/kwok/cmd/kwok", "./load"])?;
+        let list = ["-C", &pins.display().to_string(), "list", "-m", "-f={{.Dir}}", "sigs.k8s.io/kwok"];
+        let module = command::run(&go.display().to_string(), &list)?;
+        Ok(Kwok { binary: bin.join("kwok"), module: module.trim().into(), load: bin.join("load") })
+    }
 }
 
 /// Builds the packages and returns the output directory.

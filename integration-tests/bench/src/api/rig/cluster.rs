@@ -38,12 +38,21 @@ impl Cluster {
     /// Starts the candidate in an empty directory under `parent`, waits until it is ready, and authorizes the benchmark
     /// user.
     pub async fn start(candidate: &Candidate, parent: &Path) -> Result<Cluster> {
+        Cluster::start_with_apiserver_flags(candidate, &[], parent).await
+    }
+
+    /// Like [`Cluster::start`], with extra flags if the candidate is kube-apiserver.
+    pub(crate) async fn start_with_apiserver_flags(
+        candidate: &Candidate,
+        flags: &[&str],
+        parent: &Path,
+    ) -> Result<Cluster> {
         std::fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
         let dir = tempfile::Builder::new().prefix("bench-").tempdir_in(parent);
         let dir = dir.with_context(|| format!("create a directory in {}", parent.display()))?;
         let servers = match &candidate.program {
             ServerKind::Xebec { path, masters, flags } => xebec::start(path, *masters, flags, dir.path()).await?,
-            ServerKind::Kubernetes { apiserver, etcd } => kubernetes::start(apiserver, etcd, dir.path())?,
+            ServerKind::Kubernetes { apiserver, etcd } => kubernetes::start(apiserver, flags, etcd, dir.path())?,
         };
         let tls = servers.client_tls(USER, None)?;
         let mut cluster = Cluster { contestant: candidate.clone(), servers, tls, dir };

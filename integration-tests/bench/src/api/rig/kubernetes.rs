@@ -13,12 +13,13 @@ use crate::rig::{Process, free_address, write_private as write};
 const QUOTA: u64 = 8 << 30;
 
 /// Starts etcd and kube-apiserver in `dir`.
-pub(super) fn start(apiserver: &Path, etcd: &Path, dir: &Path) -> Result<Servers> {
+pub(super) fn start(apiserver: &Path, flags: &[&str], etcd: &Path, dir: &Path) -> Result<Servers> {
     let ca = Ca::create()?;
     let files = PkiFiles::write(&ca, dir)?;
     let (clients, peers, secure) = (free_address()?, free_address()?, free_address()?);
     let etcd = Process::start(&files.etcd(etcd, clients, peers), &dir.join("etcd.log"))?;
-    let apiserver = Process::start(&files.apiserver(apiserver, clients, secure), &dir.join("kube-apiserver.log"))?;
+    let mut apiserver = files.apiserver(apiserver, clients, secure);
+    let apiserver = Process::start(apiserver.args(flags), &dir.join("kube-apiserver.log"))?;
     let serving = ca.certificate.clone();
     Ok(Servers { processes: vec![apiserver, etcd], addresses: vec![secure], client_ca: ca, serving_ca: serving })
 }
