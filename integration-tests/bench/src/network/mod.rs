@@ -94,6 +94,17 @@ pub async fn compare(plan: &Plan, artifacts: Artifacts, baselines: Option<&Basel
     Ok(missed_figures + parts.iter().map(|rows| table::missed(rows)).sum::<usize>())
 }
 
+/// Like [`compare`], but measures only the ingress proxy and nginx.
+pub async fn compare_ingress(plan: &Plan, artifacts: Artifacts) -> Result<usize> {
+    baselines::require_nginx()?;
+    let mut cluster = Cluster::prepare(plans::network(), artifacts)?;
+    let result = async { Testbed::start(&mut cluster).await?.proxies(plan).await }.await;
+    cluster.save_logs_and_stop(&|message| eprintln!("{message}"));
+    let rows = result?;
+    table::print(&rows);
+    Ok(table::missed(&rows))
+}
+
 async fn run(
     plan: &Plan,
     cluster: &mut Cluster,
