@@ -7,9 +7,13 @@
 //!
 //! No client can use this to lock others out. While one address holds more than an eighth of the connections, only its
 //! connections are evicted: first the idle ones and then, for other clients, the busy ones.
+//!
+//! A request takes no lock that other connections share. It leaves its connection's entry in the idle map outdated, and
+//! eviction corrects the entries that it meets. The shared lock is always taken before that of a connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -39,6 +43,8 @@ pub(in crate::proxy) fn client_key(address: IpAddr) -> IpAddr {
 pub(in crate::proxy) struct Connections {
     limit: usize,
     state: Mutex<OpenConnections>,
+    /// Numbers the moments at which connections become idle.
+    next: AtomicU64,
     /// Notified when the last connection closes.
     emptied: Notify,
 }
@@ -46,9 +52,9 @@ pub(in crate::proxy) struct Connections {
 #[derive(Default)]
 struct OpenConnections {
     open: usize,
-    next: u64,
-    /// Connections without a request, in the order in which they became idle.
-    idle: BTreeMap<u64, (IpAddr, CancellationToken)>,
+    /// Every connection without a request, in the order in which they became idle. One that has had a request since it
+    /// was entered is too early in this order, or is busy.
+    idle: BTreeMap<u64, Arc<Activity>>,
     idle_by_client: BTreeSet<(IpAddr, u64)>,
     /// The abort token of each connection of a client, oldest first.
     clients: BTreeMap<IpAddr, BTreeMap<u64, CancellationToken>>,
@@ -57,17 +63,38 @@ struct OpenConnections {
 }
 
 impl OpenConnections {
-    fn mark_idle(&mut self, client: IpAddr, evicted: &CancellationToken) -> u64 {
-        self.next += 1;
-        self.idle.insert(self.next, (client, evicted.clone()));
-        self.idle_by_client.insert((client, self.next));
-        self.next
+    /// Enters the connection in the idle map, unless it is there or is busy. An evicted connection has no slot left to
+    /// give up.
+    fn mark_idle(&mut self, activity: &Arc<Activity>) {
+        let mut usage = activity.usage();
+        if usage.idle_key.is_none() && usage.requests == 0 && !activity.evicted.is_cancelled() {
+            usage.idle_key = Some(usage.idle_number);
+            self.idle.insert(usage.idle_number, activity.clone());
+            self.idle_by_client.insert((activity.client, usage.idle_number));
+        }
     }
 
-    fn remove_idle(&mut self, number: u64) -> Option<CancellationToken> {
-        let (client, evicted) = self.idle.remove(&number)?;
-        self.idle_by_client.remove(&(client, number));
-        Some(evicted)
+    fn remove_idle(&mut self, activity: &Activity) {
+        if let Some(number) = activity.usage().idle_key.take() {
+            self.idle.remove(&number);
+            self.idle_by_client.remove(&(activity.client, number));
+        }
+    }
+
+    /// Returns the connection that has been idle longest, of this client or of any.
+    fn longest_idle(&mut self, client: Option<IpAddr>) -> Option<Arc<Activity>> {
+        loop {
+            let number = match client {
+                Some(client) => self.idle_by_client.range((client, 0)..=(client, u64::MAX)).next()?.1,
+                None => *self.idle.keys().next()?,
+            };
+            let activity = self.idle.get(&number)?.clone();
+            if activity.is_idle_since(number) {
+                return Some(activity);
+            }
+            self.remove_idle(&activity);
+            self.mark_idle(&activity);
+        }
     }
 
     /// Modifies a client's connections and keeps `by_count` in sync.
@@ -85,12 +112,10 @@ impl OpenConnections {
     /// Evicts a connection to make room for a new one from `client`. Returns `None` if none can be evicted.
     fn make_room(&mut self, client: IpAddr, limit: usize) -> Option<()> {
         let heavy = self.by_count.last().copied().filter(|(count, _)| *count > (limit / HEAVY_CLIENT_DIVISOR).max(1));
-        let idle = match heavy {
-            Some((_, heavy)) => self.idle_by_client.range((heavy, 0)..=(heavy, u64::MAX)).next().map(|(_, key)| *key),
-            None => self.idle.keys().next().copied(),
-        };
-        if let Some(number) = idle.filter(|_| self.open < limit + limit.div_ceil(2)) {
-            self.remove_idle(number)?.cancel();
+        let idle = self.longest_idle(heavy.map(|(_, heavy)| heavy));
+        if let Some(activity) = idle.filter(|_| self.open < limit + limit.div_ceil(2)) {
+            self.remove_idle(&activity);
+            activity.evicted.cancel();
             return Some(());
         }
         let own_count = self.clients.get(&client).map_or(0, BTreeMap::len);
@@ -102,7 +127,7 @@ impl OpenConnections {
 
 impl Connections {
     pub(in crate::proxy) fn new(limit: usize) -> Arc<Connections> {
-        Arc::new(Connections { limit, state: Mutex::default(), emptied: Notify::new() })
+        Arc::new(Connections { limit, state: Mutex::default(), next: AtomicU64::new(0), emptied: Notify::new() })
     }
 
     /// Returns a slot for a new connection from this address, evicting another connection if necessary and possible.
@@ -113,10 +138,16 @@ impl Connections {
         }
         state.open += 1;
         let (evicted, aborted) = (CancellationToken::new(), CancellationToken::new());
-        let id = state.mark_idle(client, &evicted);
+        let id = self.next_number();
         state.change(client, |connections| connections.insert(id, aborted.clone()));
-        let usage = Mutex::new(ConnectionUsage { requests: 0, idle_key: Some(id), idle_since: Instant::now() });
-        Some(Arc::new(Slot { connections: self.clone(), client, id, evicted, aborted, usage }))
+        let usage = ConnectionUsage { requests: 0, idle_key: None, idle_number: id, idle_since: Instant::now() };
+        let activity = Arc::new(Activity { client, evicted, usage: Mutex::new(usage) });
+        state.mark_idle(&activity);
+        Some(Arc::new(Slot { connections: self.clone(), id, aborted, activity }))
+    }
+
+    fn next_number(&self) -> u64 {
+        self.next.fetch_add(1, Ordering::Relaxed)
     }
 
     pub(in crate::proxy) fn open(&self) -> usize {
@@ -138,18 +169,36 @@ impl Connections {
 /// Counts one connection against the limit until it is dropped.
 pub(in crate::proxy) struct Slot {
     connections: Arc<Connections>,
-    client: IpAddr,
     id: u64,
-    evicted: CancellationToken,
     aborted: CancellationToken,
+    activity: Arc<Activity>,
+}
+
+/// The part of a slot that eviction needs.
+struct Activity {
+    client: IpAddr,
+    evicted: CancellationToken,
     usage: Mutex<ConnectionUsage>,
 }
 
 struct ConnectionUsage {
     requests: usize,
-    /// The connection's key in the idle map, while it is idle.
+    /// The connection's key in the idle map, if it is there.
     idle_key: Option<u64>,
+    /// The key that it should have while it is idle.
+    idle_number: u64,
     idle_since: Instant,
+}
+
+impl Activity {
+    fn is_idle_since(&self, number: u64) -> bool {
+        let usage = self.usage();
+        usage.requests == 0 && usage.idle_number == number
+    }
+
+    fn usage(&self) -> MutexGuard<'_, ConnectionUsage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Slot {
@@ -160,19 +209,14 @@ impl Slot {
 
     /// Marks the start of a request.
     pub(in crate::proxy) fn start_request(self: &Arc<Self>) -> RequestGuard {
-        let mut usage = self.usage();
-        usage.requests += 1;
-        if let Some(number) = usage.idle_key.take() {
-            self.connections.state().remove_idle(number);
-        }
-        drop(usage);
+        self.usage().requests += 1;
         RequestGuard(self.clone())
     }
 
     /// Completes when the connection should be closed: it was evicted, or it has been idle for too long.
     pub(in crate::proxy) async fn should_close(&self) {
         tokio::select! {
-            () = self.evicted.cancelled() => {}
+            () = self.activity.evicted.cancelled() => {}
             () = self.idle_for(IDLE_TIMEOUT) => {}
         }
     }
@@ -192,19 +236,16 @@ impl Slot {
     }
 
     fn usage(&self) -> MutexGuard<'_, ConnectionUsage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+        self.activity.usage()
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let number = self.usage().idle_key.take();
         let mut state = self.connections.state();
         state.open -= 1;
-        if let Some(number) = number {
-            state.remove_idle(number);
-        }
-        state.change(self.client, |connections| connections.remove(&self.id));
+        state.remove_idle(&self.activity);
+        state.change(self.activity.client, |connections| connections.remove(&self.id));
         if state.open == 0 {
             self.connections.emptied.notify_one();
         }
@@ -230,11 +271,15 @@ impl Drop for RequestGuard {
     fn drop(&mut self) {
         let mut usage = self.0.usage();
         usage.requests -= 1;
-        if usage.requests == 0 {
-            // An evicted connection has no slot left to give up.
-            let is_retained = !self.0.evicted.is_cancelled();
-            usage.idle_key = is_retained.then(|| self.0.connections.state().mark_idle(self.0.client, &self.0.evicted));
-            usage.idle_since = Instant::now();
+        if usage.requests > 0 {
+            return;
+        }
+        usage.idle_number = self.0.connections.next_number();
+        usage.idle_since = Instant::now();
+        let is_entered = usage.idle_key.is_some();
+        drop(usage);
+        if !is_entered {
+            self.0.connections.state().mark_idle(&self.0.activity);
         }
     }
 }
@@ -251,13 +296,44 @@ mod tests {
         let [first, second] = [(); 2].map(|()| connections.acquire(CLIENT).unwrap());
         drop(first.start_request());
         let third = connections.acquire(CLIENT).unwrap();
-        assert_eq!([&first, &second, &third].map(|slot| slot.evicted.is_cancelled()), [false, true, false]);
+        assert_eq!([&first, &second, &third].map(|slot| slot.activity.evicted.is_cancelled()), [false, true, false]);
         drop(second);
         let busy = [&first, &third].map(Slot::start_request);
         assert!(connections.acquire(CLIENT).is_none());
         drop(busy);
         assert!(connections.acquire(CLIENT).is_some());
-        assert!(first.evicted.is_cancelled());
+        assert!(first.activity.evicted.is_cancelled());
+    }
+
+    #[tokio::test]
+    async fn eviction_follows_the_order_in_which_the_last_requests_ended() {
+        let connections = Connections::new(8);
+        let acquire = |host: u8| connections.acquire([192, 0, 2, host].into()).unwrap();
+        let slots: Vec<Arc<Slot>> = (0..8).map(acquire).collect();
+        let evicted = || (0..8).filter(|at| slots[*at].activity.evicted.is_cancelled()).collect::<Vec<_>>();
+        let busy = slots[0].start_request();
+        for at in [1, 7, 6, 5, 4, 3, 2, 1] {
+            drop(slots[at].start_request());
+        }
+        let _first = acquire(8);
+        assert_eq!(evicted(), [7]);
+        drop(slots[6].start_request());
+        drop(busy);
+        let _second = acquire(9);
+        assert_eq!(evicted(), [5, 7]);
+    }
+
+    #[tokio::test]
+    async fn requests_do_not_wait_for_the_shared_lock() {
+        let connections = Connections::new(1);
+        let slot = connections.acquire(CLIENT).unwrap();
+        let _locked = connections.state();
+        let (done, finished) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            drop(slot.start_request());
+            done.send(()).unwrap();
+        });
+        finished.recv_timeout(Duration::from_secs(30)).expect("the request should finish");
     }
 
     #[tokio::test]
@@ -289,7 +365,7 @@ mod tests {
         let other = connections.acquire(CLIENT).unwrap();
         let slots: Vec<Arc<Slot>> = (0..15).filter_map(|host| connections.acquire(in_prefix(host))).collect();
         let busy: Vec<RequestGuard> = slots.iter().map(Slot::start_request).collect();
-        assert!(connections.acquire(in_prefix(99)).is_none() && !other.evicted.is_cancelled());
+        assert!(connections.acquire(in_prefix(99)).is_none() && !other.activity.evicted.is_cancelled());
         assert!(connections.acquire(CLIENT).is_some());
         assert_eq!(slots.iter().filter(|slot| slot.aborted.is_cancelled()).count(), 1);
         drop((other, slots, busy));
