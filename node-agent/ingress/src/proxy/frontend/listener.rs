@@ -5,8 +5,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use http::header::CONNECTION;
 use http::{HeaderValue, Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
@@ -25,6 +23,7 @@ use super::connections::{EVICTED_TIMEOUT, IDLE_TIMEOUT, Slot};
 use super::hello::Hello;
 use super::proxy_protocol;
 use super::tls::TlsConfigs;
+use super::when_woken::when_woken;
 use crate::proxy::Shared;
 use crate::proxy::raw_target::incoming::EncodingStream;
 use crate::proxy::request::download::Download;
@@ -88,7 +87,11 @@ pub(in crate::proxy) async fn run(shared: Arc<Shared>, listener: Listener) {
         let connection = Connection { shared: shared.clone(), slot, client, closing: closing.clone() };
         let tls = tls.clone();
         shared.workers.serve(&shared.tasks, tcp, move |tcp| async move {
-            aborted.run_until_cancelled(connection.serve(tcp, tls)).await;
+            tokio::select! {
+                biased;
+                () = when_woken(aborted.cancelled()) => {}
+                () = connection.serve(tcp, tls) => {}
+            }
         });
     }
 }
@@ -197,11 +200,9 @@ impl Connection {
         let builder = http();
         let serving = builder.serve_connection_with_upgrades(TokioIo::new(EncodingStream::new(stream)), service);
         let mut serving = std::pin::pin!(serving);
-        // `FuturesUnordered` polls the future only when it is woken, rather than at every step of every request.
-        let mut close_signal = FuturesUnordered::from_iter([should_close(&slot, &closing)]);
         let result = tokio::select! {
             result = serving.as_mut() => result,
-            _ = close_signal.next() => {
+            () = when_woken(should_close(&slot, &closing)) => {
                 serving.as_mut().graceful_shutdown();
                 tokio::select! {
                     result = serving.as_mut() => result,

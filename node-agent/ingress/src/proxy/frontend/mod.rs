@@ -7,4 +7,5 @@ pub(crate) mod hello;
 pub(super) mod listener;
 pub(super) mod proxy_protocol;
 pub(super) mod tls;
+mod when_woken;
 pub(super) mod workers;
