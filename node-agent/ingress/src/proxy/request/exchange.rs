@@ -78,6 +78,7 @@ impl Exchange {
             Ok(routed) => {
                 let rule = (routed.resolved.route.clone(), routed.resolved.filters.clone());
                 hsts = self.hsts(&routed);
+                headers::reserve(&mut parts.headers);
                 if routed.resolved.route.owner.kind == OwnerKind::Ingress {
                     headers::identify_request(&mut parts.headers);
                 }

@@ -3,7 +3,11 @@
 //! Forwarding headers sent by the client itself are dropped, because anyone can forge `X-Forwarded-For`. Values from a
 //! trusted load balancer are taken from [`Client`].
 
-use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, TE, TRANSFER_ENCODING, UPGRADE};
+use std::net::IpAddr;
+
+use http::header::{
+    CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, InvalidHeaderValue, TE, TRANSFER_ENCODING, UPGRADE,
+};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use xebec_proto::headers::{list_items, remove_hop_by_hop};
@@ -17,12 +21,21 @@ const SCHEME: HeaderName = HeaderName::from_static("x-scheme");
 const FORWARDED_SCHEME: HeaderName = HeaderName::from_static("x-forwarded-scheme");
 const FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 const ORIGINAL_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-original-forwarded-for");
+/// The number of headers that the proxy adds to a typical request.
+const ADDED_HEADERS: usize = 9;
+
+/// Makes room for the proxy's headers, so that the map is not grown and rehashed repeatedly.
+pub(super) fn reserve(headers: &mut HeaderMap) {
+    if let Err(error) = headers.try_reserve(ADDED_HEADERS) {
+        tracing::debug!(%error, "failed to reserve room for headers");
+    }
+}
 
 /// Gives a request for an Ingress an ID unless it has one, and keeps the client's `X-Forwarded-For` under another name.
 /// The authentication service, the pod and the error page all get these.
 pub(super) fn identify_request(headers: &mut HeaderMap) {
     if headers.get(REQUEST_ID).is_none_or(HeaderValue::is_empty)
-        && let Ok(id) = HeaderValue::try_from(format!("{:032x}", rand::random::<u128>()))
+        && let Ok(id) = HeaderValue::from_bytes(&hexadecimal(rand::random()))
     {
         headers.insert(REQUEST_ID, id);
     }
@@ -30,6 +43,11 @@ pub(super) fn identify_request(headers: &mut HeaderMap) {
     for value in headers.get_all(FORWARDED_FOR).iter().cloned().collect::<Vec<_>>() {
         headers.append(ORIGINAL_FORWARDED_FOR, value);
     }
+}
+
+fn hexadecimal(number: u128) -> [u8; 32] {
+    let bytes = number.to_be_bytes();
+    std::array::from_fn(|at| b"0123456789abcdef"[usize::from((bytes[at / 2] >> (4 - at % 2 * 4)) & 0xf)])
 }
 
 /// Adds the headers that ingress-nginx sends in addition to those of [`prepare_request`].
@@ -58,8 +76,7 @@ pub(super) fn prepare_request(headers: &mut HeaderMap, client: Client, authority
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
     let scheme = HeaderValue::from_static(if client.is_secure { "https" } else { "http" });
-    let (address, host) =
-        (HeaderValue::try_from(client.address.to_string()), HeaderValue::from_str(authority.as_str()));
+    let (address, host) = (address_value(client.address), HeaderValue::from_str(authority.as_str()));
     let (address, host) = (address.ok(), host.ok());
     let added = [
         (FORWARDED_FOR, address.clone()),
@@ -73,6 +90,21 @@ pub(super) fn prepare_request(headers: &mut HeaderMap, client: Client, authority
     for (name, value) in added.into_iter().filter_map(|(name, value)| Some((name, value?))) {
         headers.insert(name, value);
     }
+}
+
+/// Writes an IPv4 address without the formatting machinery and a growing string.
+fn address_value(address: IpAddr) -> Result<HeaderValue, InvalidHeaderValue> {
+    let IpAddr::V4(address) = address else { return HeaderValue::try_from(address.to_string()) };
+    let mut text = [b'.'; 16];
+    let mut length = 0;
+    for octet in address.octets() {
+        for unit in [100, 10, 1].into_iter().filter(|unit| octet >= *unit || *unit == 1) {
+            text[length] = b'0' + octet / unit % 10;
+            length += 1;
+        }
+        length += 1;
+    }
+    HeaderValue::from_bytes(&text[..length - 1])
 }
 
 /// Avoids an allocation for the default ports.
@@ -100,9 +132,18 @@ pub(super) fn set_framing(headers: &mut HeaderMap, length: Option<u64>, is_http2
 
 /// Prepares a pod's response headers for the client. Drops `Content-Length` if the body's length is unknown.
 pub(super) fn prepare_response(headers: &mut HeaderMap, length: Option<u64>) {
+    remove_plain_keep_alive(headers);
     remove_hop_by_hop(headers);
     if length.is_none() {
         headers.remove(CONTENT_LENGTH);
+    }
+}
+
+/// Removes `Connection: keep-alive`, which most responses have. It names only a header that is hop-by-hop anyway, and
+/// without it [`remove_hop_by_hop`] has nothing to parse or allocate.
+fn remove_plain_keep_alive(headers: &mut HeaderMap) {
+    if headers.get_all(CONNECTION).iter().all(|value| value == "keep-alive") {
+        headers.remove(CONNECTION);
     }
 }
 
@@ -213,6 +254,31 @@ mod tests {
             ("x-real-ip", "192.0.2.7"),
         ]);
         assert_eq!(sent, expected);
+    }
+
+    #[test]
+    fn addresses_and_ids_are_written_as_the_standard_library_writes_them() {
+        for octet in 0..=u8::MAX {
+            for address in [IpAddr::from([octet; 4]), [10, octet, 0, 255 - octet].into(), [octet; 16].into()] {
+                assert_eq!(address_value(address).unwrap(), address.to_string());
+            }
+        }
+        for id in [0, 0x0123_4567_89ab_cdef_fedc_ba98_7654_3210, u128::MAX] {
+            assert_eq!(hexadecimal(id), format!("{id:032x}").as_bytes());
+        }
+    }
+
+    #[test]
+    fn response_loses_the_headers_that_connection_names() {
+        let others = [("keep-alive", "timeout=5"), ("x-private", "1")];
+        let check = |connection: &[_], expected: &[_]| {
+            let mut response = headers(&[connection, &others].concat());
+            prepare_response(&mut response, Some(0));
+            assert_eq!(response, headers(expected), "{connection:?}");
+        };
+        check(&[("connection", "keep-alive")], &[("x-private", "1")]);
+        check(&[("connection", "keep-alive, x-private")], &[]);
+        check(&[("connection", "keep-alive"), ("connection", "x-private")], &[]);
     }
 
     #[test]
