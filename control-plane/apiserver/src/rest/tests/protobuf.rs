@@ -114,3 +114,15 @@ async fn expired_watch_ends_with_a_status() {
     let [(event_type, status)] = &events[..] else { panic!("{events:?}") };
     assert_eq!((event_type.as_str(), &status["code"], &status["reason"]), ("ERROR", &json!(410), &json!("Expired")));
 }
+
+#[tokio::test]
+async fn delete_returns_a_terminating_object_as_protobuf_and_a_status_as_json() {
+    let fixture = Fixture::new().await;
+    let app = app(&fixture, "jane");
+    fixture.config_map("plain", "x").await.unwrap();
+    let held = json!({"metadata": {"name": "held", "finalizers": ["example.com/hold"]}}).to_string();
+    assert_eq!(call(&app, "POST", CONFIG_MAPS, &[], held).await.0, 201);
+    let (_, body) = raw(&app, "DELETE", &format!("{CONFIG_MAPS}/held"), &[ACCEPT], "").await;
+    assert!(decode(&body).unwrap()["metadata"]["deletionTimestamp"].is_string());
+    assert_eq!(call(&app, "DELETE", &format!("{CONFIG_MAPS}/plain"), &[ACCEPT], "").await.1["status"], "Success");
+}
