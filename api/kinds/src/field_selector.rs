@@ -62,6 +62,19 @@ impl FieldSelector {
         })
     }
 
+    /// Like [`Self::matches`], with the fields that `lookup` knows. Returns `None` if another field is needed.
+    pub fn matches_known<'a>(&self, lookup: impl Fn(&str) -> Option<&'a str>) -> Option<bool> {
+        let mut is_decided = true;
+        for term in &self.terms {
+            match lookup(&term.field) {
+                Some(found) if (found == term.value) != term.equal => return Some(false),
+                Some(_) => {}
+                None => is_decided = false,
+            }
+        }
+        is_decided.then_some(true)
+    }
+
     /// Returns the value that the selector requires `field` to equal, if any.
     pub fn required(&self, field: &str) -> Option<&str> {
         self.terms.iter().find(|term| term.equal && term.field == field).map(|term| term.value.as_str())

@@ -3,6 +3,9 @@
 //! An Event's name is derived from its content, so a repeat finds the existing Event, whichever master wrote it, and
 //! increments its count. Repeats within [`MIN_WRITE_INTERVAL`] are only counted. Recording never blocks the caller: the
 //! channel is bounded, and events that do not fit are dropped and logged at debug level.
+//!
+//! A workload reports each pod that it creates or deletes. As in Kubernetes, only the first few of a burst get their own
+//! Event, and the rest are counted in one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +33,11 @@ const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(10);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of concurrent event writes.
 const CONCURRENCY: usize = 16;
+/// The reasons of which a workload has one event per pod.
+const PER_POD_REASONS: [&str; 2] = ["SuccessfulCreate", "SuccessfulDelete"];
+/// How many such events of one workload and reason are written separately per [`MIN_WRITE_INTERVAL`].
+const MAX_SIMILAR_EVENTS: usize = 10;
+const COMBINED_MESSAGE: &str = "(combined from similar events)";
 
 /// The identity under which events are written.
 #[derive(Clone, Copy)]
@@ -56,7 +64,8 @@ impl Recorder {
 /// Returns a recorder and the future that writes its events until the recorder is dropped.
 pub(crate) fn recorder(registry: Registry, author: Author) -> (Recorder, impl Future<Output = ()>) {
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
-    let writer = Writer { sink: EventSink { registry, author }, recent: BTreeMap::new(), writing: JoinSet::new() };
+    let sink = EventSink { registry, author };
+    let writer = Writer { sink, recent: BTreeMap::new(), similar: SimilarEvents::default(), writing: JoinSet::new() };
     (Recorder(sender), writer.run(receiver))
 }
 
@@ -65,9 +74,28 @@ struct EventRecord {
     pending: u32,
 }
 
+/// The number of per-pod events since the last flush, by the UID of the workload and the reason.
+#[derive(Default)]
+struct SimilarEvents(BTreeMap<(String, &'static str), usize>);
+
+impl SimilarEvents {
+    /// Turns an event beyond the limit into a repeat of the combined one.
+    fn combine(&mut self, mut event: ObjectEvent) -> ObjectEvent {
+        if PER_POD_REASONS.contains(&event.reason) {
+            let count = self.0.entry((event.uid.clone(), event.reason)).or_default();
+            *count += 1;
+            if *count > MAX_SIMILAR_EVENTS {
+                COMBINED_MESSAGE.clone_into(&mut event.message);
+            }
+        }
+        event
+    }
+}
+
 struct Writer {
     sink: EventSink,
     recent: BTreeMap<ObjectEvent, EventRecord>,
+    similar: SimilarEvents,
     writing: JoinSet<()>,
 }
 
@@ -94,6 +122,7 @@ impl Writer {
     }
 
     async fn handle(&mut self, event: ObjectEvent) {
+        let event = self.similar.combine(event);
         let now = Instant::now();
         if let Some(record) = self.recent.get_mut(&event).filter(|record| now < record.at + MIN_WRITE_INTERVAL) {
             record.pending += 1;
@@ -108,6 +137,7 @@ impl Writer {
 
     /// Writes the counts of repeated events, and forgets those that were not repeated.
     async fn flush_counts(&mut self) {
+        self.similar = SimilarEvents::default();
         let (repeated, unrepeated): (BTreeMap<_, _>, BTreeMap<_, _>) =
             std::mem::take(&mut self.recent).into_iter().partition(|(_, record)| record.pending > 0);
         let now = Instant::now();
@@ -195,4 +225,31 @@ fn body((event, kind): (&ObjectEvent, Option<&Kind>), target: &Target, times: u3
         "source": {"component": event.component}, "reportingComponent": event.component, "reportingInstance": "",
         "count": times, "firstTimestamp": now, "lastTimestamp": now,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use xebec_controllers::{EventType, ObjectRef};
+
+    use super::*;
+
+    #[test]
+    fn only_a_burst_of_per_pod_events_of_one_workload_is_combined() {
+        let mut similar = SimilarEvents::default();
+        let mut separate = |uid: &str, reason: &'static str| {
+            let event = |pod: usize| ObjectEvent {
+                regarding: ObjectRef::new(Resource::REPLICA_SETS, "default", uid),
+                uid: uid.to_owned(),
+                kind: EventType::Normal,
+                reason,
+                message: format!("pod {pod}"),
+                component: "test",
+            };
+            (0..30).filter(|pod| similar.combine(event(*pod)) == event(*pod)).count()
+        };
+        assert_eq!(separate("web", "SuccessfulCreate"), 10);
+        assert_eq!(separate("web", "SuccessfulDelete"), 10);
+        assert_eq!(separate("db", "SuccessfulCreate"), 10);
+        assert_eq!(separate("db", "FailedCreate"), 30);
+    }
 }

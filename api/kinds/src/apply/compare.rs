@@ -53,9 +53,12 @@ impl<'a> Sides<'a> {
 
 impl Differ {
     fn values(&mut self, type_ref: TypeRef<'_>, sides: Sides<'_>) {
-        if sides.old == sides.new {
-            return;
+        if sides.old != sides.new {
+            self.different_values(type_ref, sides);
         }
+    }
+
+    fn different_values(&mut self, type_ref: TypeRef<'_>, sides: Sides<'_>) {
         let form =
             |side: Option<&Value>| side.filter(|value| !is_empty(value)).map(|value| type_ref.merge_strategy(value));
         match (form(sides.old), form(sides.new)) {
@@ -91,12 +94,15 @@ impl Differ {
         let names: BTreeSet<&String> = maps.iter().flatten().flat_map(|map| map.keys()).collect();
         for name in names {
             let [old, new] = maps.map(|map| map.and_then(|map| map.get(name)));
+            if old == new {
+                continue;
+            }
             let child = Sides { old, new };
             self.path.push(Element::field(name));
             if !fields.is_declared(name) {
                 self.record_if_one_sided(child);
             }
-            self.values(fields.field(name), child);
+            self.different_values(fields.field(name), child);
             self.path.pop();
         }
     }

@@ -99,7 +99,7 @@ impl ManagedFields {
             return;
         }
         for entry in self.0.iter_mut().filter(|entry| except.is_none_or(|except| !entry.manager.is(except))) {
-            entry.fields = entry.fields.difference(paths);
+            entry.fields.subtract(paths);
         }
         self.0.retain(|entry| !entry.fields.is_empty());
     }
@@ -184,8 +184,10 @@ fn order(a: &ManagedFieldsEntry, b: &ManagedFieldsEntry) -> Ordering {
 fn encode_entry(entry: &ManagedFieldsEntry) -> Value {
     let mut out = json!({
         "apiVersion": entry.manager.api_version, "manager": entry.manager.name,
-        "operation": entry.manager.operation.as_str(), "fieldsType": FIELDS_TYPE, "fieldsV1": entry.fields.encode(),
+        "operation": entry.manager.operation.as_str(), "fieldsType": FIELDS_TYPE,
     });
+    // Inside `json!`, the tree would be copied.
+    out["fieldsV1"] = entry.fields.encode();
     if !entry.manager.subresource.is_empty() {
         out["subresource"] = json!(entry.manager.subresource);
     }

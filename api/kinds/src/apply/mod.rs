@@ -93,12 +93,13 @@ pub fn track(kind: &Kind, old: Option<&Value>, new: &mut Value, writer: &Writer<
     let mut managed = submitted_or_stored(submitted.as_ref(), stored)?;
     let empty = Value::Object(value::Object::new());
     let change = compare(TypeRef::of_kind(kind), old.unwrap_or(&empty), new);
-    let mut taken = change.taken.difference(system::unowned());
+    managed.disown(&change.taken, None);
+    managed.disown(&change.removed, None);
+    let mut taken = change.taken;
+    taken.subtract(system::unowned());
     if writer.subresource.is_none() && kind.has(Subresource::Status) {
         taken.remove(&Element::field("status"));
     }
-    managed.disown(&change.taken, None);
-    managed.disown(&change.removed, None);
     if !taken.is_empty() {
         let manager = writer.identity(kind, Operation::Update);
         let mut fields = managed.fields_of(&manager).cloned().unwrap_or_default();

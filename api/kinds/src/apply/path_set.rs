@@ -4,6 +4,7 @@
 //! set can therefore own a list item (`k:{"name":"app"}`) with or without some of its fields.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use serde_json::{Map, Value, json};
 
@@ -34,6 +35,11 @@ impl Node {
 
     fn is_empty(&self) -> bool {
         !self.member && self.below.is_empty()
+    }
+
+    fn insert(&mut self, path: &[Element]) {
+        self.member |= path.is_empty();
+        self.below.insert(path);
     }
 
     fn union(&mut self, other: Self) {
@@ -76,18 +82,20 @@ impl PathSet {
     /// Adds a path. The empty path is ignored.
     pub fn insert(&mut self, path: &[Element]) {
         let Some((first, rest)) = path.split_first() else { return };
-        let node = self.children.entry(first.clone()).or_default();
-        if rest.is_empty() {
-            node.member = true;
-        } else {
-            node.below.insert(rest);
+        match self.children.get_mut(first) {
+            Some(node) => node.insert(rest),
+            None => self.children.entry(first.clone()).or_default().insert(rest),
         }
     }
 
     /// Merges a node in under `element`. An empty node is ignored.
     pub fn add(&mut self, element: Element, node: Node) {
-        if !node.is_empty() {
-            self.children.entry(element).or_default().union(node);
+        if node.is_empty() {
+            return;
+        }
+        match self.children.entry(element) {
+            Entry::Occupied(existing) => existing.into_mut().union(node),
+            Entry::Vacant(slot) => _ = slot.insert(node),
         }
     }
 
@@ -111,17 +119,20 @@ impl PathSet {
     /// Returns the paths that are not in `other`.
     #[must_use]
     pub fn difference(&self, other: &Self) -> Self {
-        let mut out = Self::default();
-        for (element, node) in &self.children {
-            let remaining = match other.at(element) {
-                None => node.clone(),
-                Some(other_node) => {
-                    Node { member: node.member && !other_node.member, below: node.below.difference(&other_node.below) }
-                }
-            };
-            out.add(element.clone(), remaining);
-        }
+        let mut out = self.clone();
+        out.subtract(other);
         out
+    }
+
+    /// Removes the paths that are in `other`.
+    pub(super) fn subtract(&mut self, other: &Self) {
+        self.children.retain(|element, node| {
+            if let Some(other_node) = other.at(element) {
+                node.member &= !other_node.member;
+                node.below.subtract(&other_node.below);
+            }
+            !node.is_empty()
+        });
     }
 
     /// Removes a top-level element and all its descendants.
@@ -149,8 +160,10 @@ impl PathSet {
 
     /// Encodes the set as `fieldsV1`.
     pub fn encode(&self) -> Value {
-        let children: Map<String, Value> =
-            self.children.iter().map(|(element, node)| (element.encode(), node.encode())).collect();
+        let mut children = Map::new();
+        for (element, node) in &self.children {
+            children.insert(element.encode(), node.encode());
+        }
         Value::Object(children)
     }
 

@@ -235,7 +235,7 @@ impl Kind {
     /// so errors that the old object already had are ignored. Built-in validation can tighten between releases, so the
     /// same applies to other kinds if only metadata and status change.
     pub(crate) fn ratcheted_errors(&self, new: &Value, old: &Value) -> FieldErrors {
-        let found = self.strategy.validate(new);
+        let found = self.strategy.validate_again(new, old);
         let is_unchanged = |key: &String| key == "metadata" || key == "status" || new.get(key) == old.get(key);
         let is_ratcheted = found.iter().all(|error| self.strategy.is_ratcheted(&error.path.to_string()));
         if found.is_empty() || !(is_ratcheted || self.custom.is_some() || keys(new, old).iter().all(is_unchanged)) {
@@ -313,6 +313,8 @@ fn remove(object: &mut Value, key: &str) {
 
 fn copy(to: &mut Value, from: &Value, key: &str) {
     match from.get(key) {
+        // Comparing is much cheaper than cloning, and a status update usually repeats the spec.
+        Some(value) if to.get(key) == Some(value) => {}
         Some(value) => to[key] = value.clone(),
         None => remove(to, key),
     }

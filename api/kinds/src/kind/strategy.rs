@@ -46,6 +46,12 @@ pub trait Strategy: Sync {
         FieldErrors::new()
     }
 
+    /// Like [`Self::validate`], for an update. It may omit errors that `old` has too.
+    fn validate_again(&self, new: &Value, old: &Value) -> FieldErrors {
+        let _ = old;
+        self.validate(new)
+    }
+
     /// Whether an update may keep an invalid value of this field, because an earlier release accepted it.
     fn is_ratcheted(&self, field: &str) -> bool {
         let _ = field;

@@ -136,7 +136,9 @@ impl From<Head> for Meta {
 }
 
 impl Meta {
-    pub(crate) fn new(api_version: String, kind: String, m: Metadata) -> Self {
+    pub(crate) fn new(api_version: String, kind: String, mut m: Metadata) -> Self {
+        // The decoder makes room for four owners, and a pod has one.
+        m.owner_references.shrink_to_fit();
         Self {
             api_version,
             kind,

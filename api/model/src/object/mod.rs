@@ -77,7 +77,9 @@ impl Object {
         metadata.ok_or_else(|| bad(&"metadata is not an object"))?.remove("resourceVersion");
         let text = serde_json::to_string(&value).map_err(|e| bad(&e))?;
         let text = if has_revision_data(&value) { escape_like_go(text) } else { text };
-        let object = Self::from_stored(text.into());
+        // Reading the metadata from the tree saves a pass over the bytes.
+        let head = Head::deserialize(&value).map_err(ObjectError::Decode);
+        let object = head.and_then(|head| Self::new(text.into(), head.into(), OnceLock::new()));
         object.map_err(|e| bad(&std::error::Error::source(&e).map_or_else(|| e.to_string(), ToString::to_string)))
     }
 

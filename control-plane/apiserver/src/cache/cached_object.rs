@@ -39,10 +39,16 @@ impl CachedObject {
         labels.matches(&self.stored.object.meta().labels) && (fields.is_empty() || self.fields_match(kind, fields))
     }
 
-    /// Checks the name first, because the other fields require decoding the whole object.
+    /// Checks the fields that are already decoded first, because the others require decoding the whole object.
     fn fields_match(&self, kind: &'static Kind, fields: &FieldSelector) -> bool {
-        let named = fields.required("metadata.name");
-        named.is_none_or(|name| name == self.stored.object.meta().name) && fields.matches(self.fields(kind))
+        let object = &self.stored.object;
+        let decoded = |field: &str| match field {
+            "metadata.name" => Some(object.meta().name.as_str()),
+            "metadata.namespace" => object.meta().namespace.as_deref(),
+            "spec.nodeName" => Some(object.pod()?.node.as_deref().unwrap_or_default()),
+            _ => None,
+        };
+        fields.matches_known(decoded).unwrap_or_else(|| fields.matches(self.fields(kind)))
     }
 
     /// The node that a pod is bound to.
@@ -116,5 +122,28 @@ impl CacheEvent {
     /// The memory attributed to this event: the size of the new object, or of the deleted one.
     pub(super) fn size(&self) -> usize {
         self.current.as_ref().or(self.previous.as_ref()).map_or(0, |entry| entry.size())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use xebec_kinds::kinds::POD;
+    use xebec_model::Object;
+
+    use super::*;
+
+    #[test]
+    fn selectors_on_name_namespace_and_node_do_not_decode_the_pod() {
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web", "namespace": "shop"},
+            "spec": {"nodeName": "n1"}, "status": {"phase": "Running"}});
+        let object = Object::from_stored_with_info(Object::from_value(pod).unwrap().bytes().clone()).unwrap();
+        let cached = CachedObject::new(Stored { object: object.clone(), revision: 1 });
+        let matches = |text| cached.matches(&POD, &LabelSelector::everything(), &FieldSelector::parse(text).unwrap());
+        assert!(matches("spec.nodeName!=,metadata.namespace=shop,metadata.name=web"));
+        assert!(!matches("status.phase=Running,spec.nodeName=n2"));
+        assert_eq!(object.decode_count(), 1);
+        assert!(matches("spec.nodeName=n1,status.phase=Running"));
+        assert!(!matches("spec.nodeName=n1,status.phase!=Running"));
     }
 }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use xebec_model::meta::conditions;
 use xebec_model::value::{list, number};
 
 use super::{Entry, Transition, agent_version};
@@ -94,5 +93,7 @@ fn from_node(before: Option<&Entry>, after: &Entry, uptime: Duration) -> Option<
 }
 
 fn status_time(node: &Entry) -> Option<Value> {
-    conditions::find(&node.object.to_value(), "Ready")?.get("lastHeartbeatTime").cloned()
+    let status: Value = serde_json::from_slice(node.object.member("status")?).ok()?;
+    let ready = list(&status, "/conditions").iter().find(|condition| condition["type"] == "Ready")?;
+    ready.get("lastHeartbeatTime").cloned()
 }

@@ -19,7 +19,7 @@ pub(super) async fn run(reporter: Reporter, mut events: mpsc::Receiver<NodeEvent
         let name = match &write {
             EventWrite::Create { name, .. } | EventWrite::Count { name, .. } => name.clone(),
         };
-        if let Err(status) = apply(&reporter, write).await {
+        if let Err(status) = Box::pin(apply(&reporter, write)).await {
             tracing::debug!(%status, name, "failed to write event");
             recent.forget(&name);
         }

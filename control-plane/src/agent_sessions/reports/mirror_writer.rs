@@ -38,7 +38,7 @@ pub(super) async fn run(reporter: Reporter, mut updates: watch::Receiver<StaticP
             () = tokio::time::sleep(CHECK_INTERVAL), if !mirrors.is_empty() => {}
         }
         for mirror in &mut mirrors {
-            mirror.sync(&reporter).await;
+            Box::pin(mirror.sync(&reporter)).await;
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Merges a pod's reported status into the stored object.
 
 use serde_json::{Map, Value, json};
+use xebec_apiserver::registry::Stored;
+use xebec_kinds::apply::take_managed_fields;
 use xebec_model::pod::Phase;
 
 /// The status fields that the node agent owns. Any of these that it does not report is cleared; other fields are left
@@ -23,6 +25,17 @@ const AGENT_OWNED_FIELDS: [&str; 12] = [
 /// Conditions owned by the node that exist only while they are true.
 const TRANSIENT_CONDITIONS: [&str; 2] = ["PodResizeInProgress", "PodResizePending"];
 
+/// Returns the parts of a pod that a status update must carry. The registry takes the rest from the stored pod.
+pub(super) fn metadata_and_status(stored: &Stored) -> Value {
+    let mut pod = json!({});
+    for name in ["metadata", "status"] {
+        pod[name] = stored.object.member(name).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
+    }
+    take_managed_fields(&mut pod);
+    pod["metadata"]["resourceVersion"] = stored.revision.to_string().into();
+    pod
+}
+
 /// Returns the pod with the reported status, or `None` if nothing changes. A pod never leaves a terminal phase.
 pub(super) fn merged(pod: &Value, reported: &Value) -> Option<Value> {
     let empty = Map::new();
@@ -42,7 +55,7 @@ pub(super) fn merged(pod: &Value, reported: &Value) -> Option<Value> {
         return None;
     }
     let mut pod = pod.clone();
-    pod["status"] = json!(after);
+    pod["status"] = Value::Object(after);
     Some(pod)
 }
 

@@ -209,7 +209,7 @@ async fn write_status(
     let invalid = |error| Status::bad_request(format!("cannot parse the status of pod {}: {error}", status.name));
     let mut reported = serde_json::from_slice(&status.status_json).map_err(invalid)?;
     is_withheld.store(reporter.is_marked_unknown() && strip_ready_condition(&mut reported), Ordering::Relaxed);
-    let Some(merged) = pod::merged(&stored.to_value(), &reported) else { return Ok(()) };
+    let Some(merged) = pod::merged(&pod::metadata_and_status(&stored), &reported) else { return Ok(()) };
     let target = Target::new(kind("Pod"), Some(&status.namespace), &status.name).subresource(Subresource::Status);
     let registry = &reporter.shared.registry;
     registry

@@ -37,7 +37,8 @@ where
     let mut failures = FailureStreak::default();
     loop {
         throttle.wait().await;
-        match attempt().await {
+        // Boxed, or every idle writer of every node would hold the kilobytes that a write's future takes.
+        match Box::pin(attempt()).await {
             Ok(()) => return true,
             Err(status) if status.reason == Reason::NotFound => return false,
             Err(status) if is_retryable(&status) => {

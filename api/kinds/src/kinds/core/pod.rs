@@ -1,5 +1,7 @@
 //! Pod: containers that run together on one node.
 
+use k8s_openapi::api::core::v1::{Pod, PodSpec, PodStatus};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use xebec_model::field::FieldErrors;
 use xebec_model::kinds as descriptors;
@@ -65,6 +67,13 @@ fn readiness_gates(pod: &Value) -> Value {
     json!(format!("{}/{}", gates.iter().filter(is_satisfied).count(), gates.len()))
 }
 
+/// A pod without its metadata, which is validated separately and whose `managedFields` is costly to decode.
+#[derive(Deserialize)]
+struct SpecAndStatus {
+    spec: Option<PodSpec>,
+    status: Option<PodStatus>,
+}
+
 struct PodStrategy;
 
 impl Strategy for PodStrategy {
@@ -98,7 +107,22 @@ impl Strategy for PodStrategy {
     }
 
     fn validate(&self, pod: &Value) -> FieldErrors {
-        checks::typed(pod, validation::pod::validate)
+        match SpecAndStatus::deserialize(pod) {
+            Ok(SpecAndStatus { spec, status }) => {
+                let mut errors = FieldErrors::new();
+                validation::pod::validate(&Pod { spec, status, ..Pod::default() }, &mut errors);
+                errors
+            }
+            Err(_) => checks::typed(pod, validation::pod::validate),
+        }
+    }
+
+    /// The rules read only the spec, so an unchanged spec has no new errors. The status just has to decode.
+    fn validate_again(&self, new: &Value, old: &Value) -> FieldErrors {
+        if new["spec"] == old["spec"] && Option::<PodStatus>::deserialize(&new["status"]).is_ok() {
+            return FieldErrors::new();
+        }
+        self.validate(new)
     }
 
     fn validate_update(&self, new: &Value, old: &Value) -> FieldErrors {

@@ -17,6 +17,9 @@ pub fn validate(new: &Value, old: &Value) -> FieldErrors {
     let path = FieldPath::new("spec");
     let mut errors = FieldErrors::new();
     errors.extend(validate_mirror(new, old));
+    if new["spec"] == old["spec"] {
+        return errors;
+    }
     deadline(new, old, &path, &mut errors);
     tolerations(new, old, &path, &mut errors);
     gates(new, old, &path, &mut errors);

@@ -54,7 +54,7 @@ impl Binder {
         let decide = |current: Stored| {
             let old = current.to_value();
             check(target, &current, &old, body)?;
-            let mut pod = current.object.to_value();
+            let mut pod = old.clone();
             assign(&mut pod, node, body, &rfc3339(self.environment.now()));
             copy_topology_labels(&mut pod, &self.cache, node);
             let context = WriteContext {
