@@ -16,7 +16,9 @@ use xebec_model::Status;
 use xebec_model::networking::family::Cidrs;
 use xebec_proto::session::HeartbeatInterval;
 use xebec_proto::v1::node_down::Message;
-use xebec_proto::v1::{HeardNodes, OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted, open_stream};
+use xebec_proto::v1::{
+    HeardNodes, NodeUsage, OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted, open_stream,
+};
 
 use super::images::ImagePeers;
 use super::liveness::{Liveness, NodeLiveness, NodeUsageReport, ReportedCertificate};
@@ -192,7 +194,21 @@ impl NodeHub {
 
     /// Returns a node's connection state and its latest reported usage.
     pub fn report(&self, node: &str) -> Option<NodeReport> {
-        self.shared.liveness.report(node, Instant::now())
+        let mut report = self.shared.liveness.report(node, Instant::now())?;
+        if let Some((usage, _)) = &mut report.usage {
+            self.retain_bound_pods(node, usage);
+        }
+        Some(report)
+    }
+
+    /// Drops the usage of pods that are not bound to the node. Most reports are never read, so this is not done when
+    /// they arrive.
+    fn retain_bound_pods(&self, node: &str, usage: &mut NodeUsage) {
+        let bound = self.shared.registry.cache().pods_on_node(node);
+        let metas = bound.iter().map(|stored| stored.object.meta());
+        let bound_pods: BTreeSet<(&str, &str)> =
+            metas.map(|meta| (meta.namespace.as_deref().unwrap_or_default(), meta.name.as_str())).collect();
+        usage.pods.retain(|pod| bound_pods.contains(&(pod.namespace.as_str(), pod.name.as_str())));
     }
 
     /// Like `report`, but also requests detailed usage from the node, which includes it from its next report on.
@@ -226,7 +242,11 @@ impl NodeHub {
 
     /// Returns the latest reported resource usage of all nodes and their pods.
     pub fn usage(&self) -> Vec<NodeUsageReport> {
-        self.shared.liveness.usage(Instant::now())
+        let mut reports = self.shared.liveness.usage(Instant::now());
+        for report in &mut reports {
+            self.retain_bound_pods(&report.node, &mut report.usage);
+        }
+        reports
     }
 
     /// Returns until when a new stream waits for a node that has no session. A master serves users before the agents

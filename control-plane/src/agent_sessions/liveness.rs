@@ -5,7 +5,7 @@
 //! pauses while the leader cannot receive heartbeats. The projector waits for the network generation that all nodes
 //! have programmed, and is woken when a node advances, is late, or disconnects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -93,7 +93,7 @@ impl NodeHealth {
 
 #[derive(Default)]
 struct LivenessState {
-    health: BTreeMap<String, NodeHealth>,
+    health: HashMap<String, NodeHealth>,
     /// The network generation that each node with a session has acknowledged on it.
     applied: AppliedGenerations,
     /// When other masters last saw nodes that this master gets no heartbeats from. Only the leader queries them.
@@ -239,7 +239,10 @@ impl Liveness {
         let indirect = nodes.relayed.iter().filter(|(name, _)| !nodes.health.contains_key(*name));
         let indirect =
             indirect.map(|(name, at)| NodeLiveness { name: name.clone(), last_heard: *at, connected: false });
-        direct.chain(indirect).collect()
+        let mut all: Vec<NodeLiveness> = direct.chain(indirect).collect();
+        drop(nodes);
+        all.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        all
     }
 
     /// Returns the time since this master itself last received a message from the node.
@@ -268,7 +271,10 @@ impl Liveness {
         let report = |(node, health): (&String, &NodeHealth)| {
             Some(NodeUsageReport { node: node.clone(), usage: health.usage(now)?.0.clone() })
         };
-        nodes.health.iter().filter_map(report).collect()
+        let mut reports: Vec<NodeUsageReport> = nodes.health.iter().filter_map(report).collect();
+        drop(nodes);
+        reports.sort_unstable_by(|a, b| a.node.cmp(&b.node));
+        reports
     }
 
     /// Forgets a deleted node, unless it still has a session.

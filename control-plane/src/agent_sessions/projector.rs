@@ -24,7 +24,7 @@ use xebec_proto::v1::{Attachment, ClaimedVolume, Reference, StorageNoted};
 use super::hub::HubState;
 use super::outbox::Outbox;
 use super::projection::{Acknowledged, Lookup, Millis, ObjectChange, Outgoing, Projection, Recipient, RefKey};
-use super::sessions::EndpointsFormat;
+use super::sessions::{EndpointsFormat, Sessions};
 
 /// Delay before resubscribing after the feed has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -131,7 +131,7 @@ impl Projector {
         self.catch_up(feed)?;
         self.projection.advance(feed.revision());
         let Some(outbox) = self.shared.sessions.subscribe(node, session, endpoints) else { return Ok(()) };
-        outbox.send(self.projection.sync(node, &CacheLookup(self.shared.registry.cache())));
+        outbox.send(self.projection.sync(node, &CacheLookup::of(&self.shared)));
         Ok(())
     }
 
@@ -141,13 +141,13 @@ impl Projector {
         let Some(change) = change(kind, stored, Some(stored), stored.revision) else { return };
         let now = self.now();
         // No node is subscribed while the projection is being built.
-        drop(self.projection.apply(&change, now, &CacheLookup(self.shared.registry.cache())));
+        drop(self.projection.apply(&change, now, &CacheLookup::of(&self.shared)));
     }
 
     fn event(&mut self, event: &CacheEvent) {
         let Some(change) = read(event) else { return };
         let now = self.now();
-        let outgoing = self.projection.apply(&change, now, &CacheLookup(self.shared.registry.cache()));
+        let outgoing = self.projection.apply(&change, now, &CacheLookup::of(&self.shared));
         if change.object.resource == Resource::NODES {
             self.node_changed(&change);
         }
@@ -166,7 +166,7 @@ impl Projector {
     fn release(&mut self) {
         let acknowledged = Acknowledgements { shared: &self.shared, generation: OnceCell::new() };
         let now = self.now();
-        let outgoing = self.projection.release(now, &acknowledged, &CacheLookup(self.shared.registry.cache()));
+        let outgoing = self.projection.release(now, &acknowledged, &CacheLookup::of(&self.shared));
         self.send(outgoing);
     }
 
@@ -239,7 +239,7 @@ fn change(kind: &'static Kind, latest: &Stored, current: Option<&Stored>, revisi
 
 /// Looks up ConfigMaps, Secrets and claims in the cache. The cache may be ahead of the feed; the change itself then
 /// follows later.
-struct CacheLookup<'a>(&'a Cache);
+struct CacheLookup<'a>(&'a Cache, &'a Sessions);
 
 impl Lookup for CacheLookup<'_> {
     fn reference(&self, key: &RefKey) -> Option<(u64, Bytes)> {
@@ -250,6 +250,10 @@ impl Lookup for CacheLookup<'_> {
 
     fn node(&self, name: &str) -> Option<Object> {
         Some(self.0.get(&NODE, None, name)?.object)
+    }
+
+    fn is_subscribed(&self, node: &str) -> bool {
+        self.1.is_subscribed(node)
     }
 
     fn handler(&self, class: &str) -> Option<String> {
@@ -284,6 +288,10 @@ impl Lookup for CacheLookup<'_> {
 }
 
 impl CacheLookup<'_> {
+    fn of(shared: &HubState) -> CacheLookup<'_> {
+        CacheLookup(shared.registry.cache(), &shared.sessions)
+    }
+
     /// Returns the Secrets that a CSI driver needs on nodes.
     fn secrets(&self, csi: &CsiVolumeInfo) -> Vec<Reference> {
         let find = |(namespace, name): &(String, String)| {

@@ -3,7 +3,7 @@
 //! Reading never blocks on store writes or on the request threads. Reports are passed to writers on those threads,
 //! which retain only the latest of each.
 
-use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tonic::{Status, Streaming};
 use xebec_model::networking::family::Family;
 use xebec_proto::session::{DEAD_TIMEOUT, HeartbeatInterval};
 use xebec_proto::v1::node_up::Message;
-use xebec_proto::v1::{Heartbeat, Hello, NodeUp, NodeUsage, Subscribe, Welcome, node_down};
+use xebec_proto::v1::{Heartbeat, Hello, NodeUp, Subscribe, Welcome, node_down};
 
 use super::caller::Caller;
 use super::hub::HubState;
@@ -29,6 +29,8 @@ use super::sessions::EndpointsFormat;
 /// time.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(8);
 const BARRIER_RETRY: Duration = Duration::from_millis(100);
+/// No node runs this many pods.
+const MAX_REPORTED_PODS: usize = 4096;
 
 /// An established session. Dropping it stops all its tasks.
 pub(super) struct Session {
@@ -109,10 +111,11 @@ impl Session {
     async fn read(&mut self, mut inbound: Streaming<NodeUp>) {
         let (shared, node, id) = (self.shared.clone(), self.node.clone(), self.id);
         let (outbox, late) = (self.outbox.clone(), || shared.liveness.mark_late(&node, id));
+        let mut ended = pin!(outbox.ended());
         loop {
             let message = tokio::select! {
                 message = next(&mut inbound, self.interval, &late) => message,
-                () = outbox.ended() => return,
+                () = &mut ended => return,
             };
             let Some(Ok(Some(NodeUp { message }))) = message else { return };
             self.shared.liveness.mark_seen(&self.node, Instant::now());
@@ -150,18 +153,10 @@ impl Session {
             self.shared.images.set(&self.node, self.id, shared);
         }
         if let Some(mut usage) = heartbeat.usage {
-            self.retain_bound_pods(&mut usage);
+            usage.pods.truncate(MAX_REPORTED_PODS);
+            usage.pods.shrink_to_fit();
             self.shared.liveness.set_usage(&self.node, usage, Instant::now());
         }
-    }
-
-    /// Drops the usage of pods that are not bound to this node.
-    fn retain_bound_pods(&self, usage: &mut NodeUsage) {
-        let bound = self.shared.registry.cache().pods_on_node(&self.node);
-        let metas = bound.iter().map(|stored| stored.object.meta());
-        let bound_pods: BTreeSet<(&str, &str)> =
-            metas.map(|meta| (meta.namespace.as_deref().unwrap_or_default(), meta.name.as_str())).collect();
-        usage.pods.retain(|pod| bound_pods.contains(&(pod.namespace.as_str(), pod.name.as_str())));
     }
 
     fn subscribe(&mut self, request: Subscribe) {

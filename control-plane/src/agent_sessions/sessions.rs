@@ -112,6 +112,10 @@ impl Sessions {
         }
     }
 
+    pub(super) fn is_subscribed(&self, node: &str) -> bool {
+        self.lock().nodes.get(node).is_some_and(|session| session.subscribed.is_some())
+    }
+
     pub(super) fn any_subscribed(&self) -> bool {
         self.lock().nodes.values().any(|session| session.subscribed.is_some())
     }

@@ -18,7 +18,7 @@ use xebec_controllers::{
 
 use super::execute::{Executor, ReconcileResult};
 use super::metrics::MetricsPoller;
-use super::nodes::NodeMonitor;
+use super::nodes::{self, NodeMonitor};
 use super::phase::Term;
 use super::queue::{Finish, Queue};
 use super::uptime::{self, Uptime};
@@ -171,7 +171,8 @@ impl<'a> Controllers<'a> {
         self.metrics.start_round(&self.state, instant);
         for _ in 0..KEYS_PER_ITERATION {
             let Some(key) = self.queue.next() else { break };
-            if matches!(key.controller, Controller::NodeLifecycle | Controller::NodeLease) {
+            let is_about_liveness = matches!(key.controller, Controller::NodeLifecycle | Controller::NodeLease);
+            if is_about_liveness && !nodes::is_known_alive(&self.state, &key.object.name, self.uptime.now()) {
                 let keys = self.monitor.sync_heartbeats_if_stale(&*self.deps.nodes, &mut self.state, &self.uptime);
                 keys.into_iter().for_each(|key| self.queue.add(key));
             }
@@ -191,7 +192,10 @@ impl<'a> Controllers<'a> {
             return;
         };
         let Outcome { actions, requeue } = outcome;
-        if let Some(wait) = requeue {
+        if let Some(mut wait) = requeue {
+            if key.controller == Controller::NodeLease {
+                wait = nodes::lease_delay(instant.uptime, wait);
+            }
             self.queue.add_after(key.clone(), wait, now);
         }
         if actions.is_empty() {

@@ -28,6 +28,23 @@ const HEARTBEAT_MAX_AGE: Duration = Duration::from_millis(200);
 /// The maximum age of usage data. Its consumers run less often than this.
 const USAGE_MAX_AGE: Duration = Duration::from_secs(10);
 
+/// Leases that are due within this time are renewed together, and so share log syncs and messages between masters.
+const LEASE_BATCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Whether the state already has a heartbeat that keeps the node alive. Newer ones would only postpone its next check,
+/// so one sync serves all healthy nodes for most of a grace period.
+pub(super) fn is_known_alive(state: &ClusterState, node: &str, uptime: Duration) -> bool {
+    let deadline = state.last_heartbeat(node) + state.settings().node_monitor_grace;
+    state.has_heartbeat(node) && uptime + HEARTBEAT_MAX_AGE < deadline
+}
+
+/// Extends the delay of a Lease's renewal to the next batch.
+pub(super) fn lease_delay(uptime: Duration, wait: Duration) -> Duration {
+    let due = (uptime + wait).as_millis();
+    let extension = due.next_multiple_of(LEASE_BATCH_INTERVAL.as_millis()) - due;
+    wait + Duration::from_millis(extension as u64)
+}
+
 /// Copies heartbeats and usage into the controllers' state.
 #[derive(Default)]
 pub(super) struct NodeMonitor {
@@ -91,4 +108,15 @@ fn usage(pod: &v1::PodUsage) -> (ObjectRef, PodUsage) {
     let containers = pod.containers.iter().map(container).collect();
     let usage = PodUsage { cpu_nanocores: pod.cpu_nanocores, memory_bytes: pod.memory_bytes, containers };
     (ObjectRef::new(Resource::PODS, &pod.namespace, &pod.name), usage)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lease_renewals_are_delayed_to_the_next_batch() {
+        let delay = |uptime, wait| lease_delay(Duration::from_millis(uptime), Duration::from_millis(wait)).as_millis();
+        assert_eq!([delay(0, 60_000), delay(100, 60_000), delay(1_999, 60_000)], [60_000, 61_900, 60_001]);
+    }
 }

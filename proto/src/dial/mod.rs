@@ -30,6 +30,8 @@ use crate::session::DEAD_TIMEOUT;
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(4);
+/// Longer than the longest heartbeat interval, so that a healthy session needs no pings.
+const SESSION_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait for one master before also trying the next. Even a busy master responds within this time.
 const FALLBACK_DELAY: Duration = Duration::from_secs(1);
 /// Log and exec streams need more than HTTP/2's default of 64 KiB per round trip.
@@ -116,7 +118,7 @@ pub async fn dial_via(
     timeout: Duration,
 ) -> Result<Channel, DialError> {
     let dialer = Dialer { route: route.clone(), ..Dialer::new(endpoint, tls, timeout) };
-    dial_with(dialer, KEEPALIVE_TIMEOUT).await
+    dial_with(dialer, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT).await
 }
 
 /// Opens an HTTP/1.1 connection. Only HTTP/1.1 supports protocol upgrades, such as for terminal streams.
@@ -129,17 +131,17 @@ pub async fn connect_http1(
     Dialer { route: route.clone(), ..Dialer::with_alpn(&[HTTP_1], endpoint, tls, timeout) }.establish().await
 }
 
-/// Like [`dial`], with a longer keepalive timeout, for a node agent's session, which detects unresponsive masters
-/// itself.
+/// Like [`dial`], with a longer keepalive interval and timeout, for a node agent's session, which detects unresponsive
+/// masters itself.
 pub async fn dial_session(
     endpoint: &Endpoint,
     tls: Arc<ClientConfig>,
     timeout: Duration,
 ) -> Result<Channel, DialError> {
-    dial_with(Dialer::new(endpoint, tls, timeout), DEAD_TIMEOUT).await
+    dial_with(Dialer::new(endpoint, tls, timeout), SESSION_KEEPALIVE_INTERVAL, DEAD_TIMEOUT).await
 }
 
-async fn dial_with(dialer: Dialer, keepalive: Duration) -> Result<Channel, DialError> {
+async fn dial_with(dialer: Dialer, ping_interval: Duration, keepalive: Duration) -> Result<Channel, DialError> {
     let (endpoint, timeout) = (dialer.endpoint.clone(), dialer.timeout);
     let first = Mutex::new(Some(dialer.establish().await?));
     let connector = tower::service_fn(move |_| {
@@ -153,7 +155,7 @@ async fn dial_with(dialer: Dialer, keepalive: Duration) -> Result<Channel, DialE
             Ok::<_, DialError>(TokioIo::new(stream))
         }
     });
-    let transport = transport(&endpoint)?.keep_alive_timeout(keepalive);
+    let transport = transport(&endpoint)?.http2_keep_alive_interval(ping_interval).keep_alive_timeout(keepalive);
     match tokio::time::timeout(timeout, transport.connect_with_connector(connector)).await {
         Ok(opened) => opened.map_err(|source| DialError::Http { endpoint: endpoint.clone(), source }),
         Err(_) => Err(DialError::Timeout { endpoint: endpoint.clone(), timeout }),

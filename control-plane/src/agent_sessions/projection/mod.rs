@@ -86,6 +86,10 @@ pub(super) trait Lookup {
     /// Returns the handler of a RuntimeClass.
     fn handler(&self, class: &str) -> Option<String>;
     fn node(&self, name: &str) -> Option<Object>;
+    /// Whether the node gets its pods from this master. One that subscribes later starts with a full sync.
+    fn is_subscribed(&self, _node: &str) -> bool {
+        true
+    }
 }
 
 /// Which network generations the nodes have programmed.
@@ -255,7 +259,7 @@ impl Projection {
         if update.started_terminating && self.network.serves(&key) {
             self.holds.hold(key.clone(), bound.node.clone(), now);
         }
-        if update.should_send && !self.holds.holds(&key) {
+        if update.should_send && !self.holds.holds(&key) && lookup.is_subscribed(&bound.node) {
             outgoing.push(self.pod_message(bound, lookup));
         }
         outgoing

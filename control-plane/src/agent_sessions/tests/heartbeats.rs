@@ -1,4 +1,6 @@
-//! Tests of the heartbeat interval and of keep-alive replies.
+//! Tests of the heartbeat interval, of keep-alive replies and of usage reports.
+
+use xebec_proto::v1::{NodeUsage, PodUsage};
 
 use super::*;
 
@@ -30,4 +32,23 @@ async fn each_heartbeat_is_answered() {
         }
     };
     tokio::time::timeout(WAIT_TIMEOUT, answered).await.unwrap();
+}
+
+#[tokio::test]
+async fn usage_counts_only_for_pods_that_are_bound_to_the_reporting_node() {
+    let cluster = cluster().await;
+    cluster.bound_pod("own", "n1").await;
+    cluster.bound_pod("foreign", "n2").await;
+    let agent = cluster.agent("n1").await;
+    let pod = |name: &str| PodUsage { namespace: "default".to_owned(), name: name.to_owned(), ..PodUsage::default() };
+    let usage = NodeUsage { pods: vec![pod("foreign"), pod("own"), pod("absent")], ..NodeUsage::default() };
+    agent.send(Up::Heartbeat(Heartbeat { usage: Some(usage), ..Heartbeat::default() })).await;
+    let has_arrived = async {
+        while cluster.hub.usage().is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(WAIT_TIMEOUT, has_arrived).await.unwrap();
+    assert_eq!(cluster.hub.usage()[0].usage.pods, [pod("own")]);
+    assert_eq!(cluster.hub.report("n1").unwrap().usage.unwrap().0.pods, [pod("own")]);
 }

@@ -72,6 +72,9 @@ const MAX_RESETS_PENDING: usize = 20;
 const MAX_LOCAL_RESETS: usize = 128;
 /// The send buffer per stream. When it is full, the response blocks.
 const MAX_SEND_BUFFER: usize = 256 * 1024;
+/// The flow-control windows of a node's connection, the same as in the other direction.
+const NODE_STREAM_WINDOW: u32 = 1 << 20;
+const NODE_CONNECTION_WINDOW: u32 = 4 << 20;
 const MAX_CONSOLE_CONNECTIONS: usize = 1_024;
 
 /// Accepts connections until shutdown, then waits for them to end.
@@ -168,7 +171,7 @@ impl Connection {
     async fn serve(self, tcp: TcpStream, threads: Option<&NodeThreads>, shutdown: CancellationToken) {
         let from = self.from;
         let closing = self.slot.closing();
-        let Some(Some(mut stream)) = closing.run_until_cancelled(self.handshake(tcp)).await else { return };
+        let Some(Some(mut stream)) = closing.run_until_cancelled(Box::pin(self.handshake(tcp))).await else { return };
         let certificate = match certificate(&stream) {
             Ok(certificate) => certificate.map(Arc::new),
             Err(error) => return tracing::warn!(%from, %error, "rejected a client certificate"),
@@ -180,7 +183,8 @@ impl Connection {
         }
         let is_node = certificate.as_ref().is_some_and(|certificate| certificate.user.node_name().is_some());
         let Some(threads) = threads.filter(|_| is_node) else {
-            return self.respond(stream, certificate, None, shutdown).await;
+            // Boxed like the handshake, so that this future stays small while it waits for a node's connection.
+            return Box::pin(self.respond(stream, certificate, None, shutdown)).await;
         };
         let requests = Handle::current();
         let serving = async move {
@@ -212,6 +216,7 @@ impl Connection {
         };
         let should_close = lifetime.should_close(closing, shutdown);
         let target = self.target;
+        let builder = if request_runtime.is_some() { http_for_nodes() } else { http() };
         let service = service_fn(move |request: hyper::Request<Incoming>| {
             let pending = requests.start();
             let mut request = request.map(Body::new);
@@ -228,7 +233,6 @@ impl Connection {
                 Ok::<_, std::convert::Infallible>(response)
             })
         });
-        let builder = http();
         let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         let mut serving = std::pin::pin!(serving);
         let ended = tokio::select! {
@@ -325,6 +329,16 @@ fn http() -> auto::Builder<TokioExecutor> {
         .max_local_error_reset_streams(MAX_LOCAL_RESETS)
         .max_send_buf_size(MAX_SEND_BUFFER)
         .adaptive_window(true);
+    builder
+}
+
+/// An adaptive window measures the round trip with pings, which heartbeats would trigger for as long as a node runs.
+fn http_for_nodes() -> auto::Builder<TokioExecutor> {
+    let mut builder = http();
+    builder
+        .http2()
+        .initial_stream_window_size(NODE_STREAM_WINDOW)
+        .initial_connection_window_size(NODE_CONNECTION_WINDOW);
     builder
 }
 

@@ -19,7 +19,7 @@ use xebec_proto::dial::dial_session;
 use xebec_proto::endpoint::Endpoint;
 use xebec_proto::join::{JoinClient, JoinCredentials, JoinIdentity};
 use xebec_proto::session::{DEAD_TIMEOUT, HeartbeatInterval};
-use xebec_proto::ticks::every;
+use xebec_proto::ticks::heartbeats;
 use xebec_proto::tls::{ClientIdentity, client_config};
 use xebec_proto::v1::network_change::Change;
 use xebec_proto::v1::node_down::Message as Down;
@@ -187,7 +187,7 @@ impl Agent {
     /// Sends heartbeats, and with each one acknowledges the latest network generation. There are no Services, so
     /// nothing waits for that acknowledgement.
     async fn send_heartbeats(&self, up: &mpsc::Sender<NodeUp>, interval: HeartbeatInterval) -> Result<()> {
-        let (mut ticks, mut sequence, mut acknowledged) = (every(interval.get()), 0, 0);
+        let (mut ticks, mut sequence, mut acknowledged) = (heartbeats(interval.get()), 0, 0);
         let mut next_usage_at = Instant::now();
         loop {
             ticks.tick().await;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use tokio::sync::{mpsc, watch};
 use xebec_proto::session::{DEAD_TIMEOUT, HeartbeatInterval};
-use xebec_proto::ticks::every;
+use xebec_proto::ticks::heartbeats;
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::{NetworkApplied, NodeUp, Subscribe};
 
@@ -40,7 +40,7 @@ impl Transmitter<'_> {
         interval: HeartbeatInterval,
     ) -> Result<(), SessionError> {
         let mut changed = self.context.uplink.watch();
-        let mut tick = every(interval.get());
+        let mut tick = heartbeats(interval.get());
         let mut reporting = false;
         loop {
             let mut is_heartbeat = false;
