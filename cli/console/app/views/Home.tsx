@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import { useCall, type Cluster } from "../api/operations";
-import { useWindow } from "../api/window";
+import type { Remote } from "../api/remote";
+import { useWindow, type Rows } from "../api/window";
 import { Badge, Card, Page } from "../components/basics";
 import { Capacity } from "../components/capacity";
 import { Events } from "../components/Events";
@@ -11,8 +12,7 @@ import { counted, relativeTime } from "../lib/format";
 import { useParameter, viewUrl } from "../lib/urls";
 import { Problems } from "./Problems";
 
-function ClusterCapacity(): JSX.Element {
-  const nodes = useWindow({ resource: "nodes" }, { limit: 0 });
+function ClusterCapacity({ nodes }: { nodes: Remote<Rows> }): JSX.Element {
   const pods = useWindow({ resource: "pods" }, { limit: 0 });
   const usage = useCall("nodeUsage", { names: [] }, 10_000);
   return (
@@ -95,10 +95,11 @@ function Certificates(): JSX.Element {
 export function Home(): JSX.Element {
   const [namespace] = useParameter("namespace");
   const cluster = useCall("cluster", {}, 5000);
+  const nodes = useWindow({ resource: "nodes" }, { limit: 0 });
   return (
     <Page title="Home">
-      <Problems namespace={namespace} cluster={cluster} />
-      <ClusterCapacity />
+      <Problems namespace={namespace} cluster={cluster} nodes={nodes} />
+      <ClusterCapacity nodes={nodes} />
       {cluster.error?.code !== 403 && (
         <div class="columns">
           <Card title="Backups">

@@ -20,6 +20,11 @@ const SLICES = "endpointslices.discovery.k8s.io";
 /** These are pending for as long as no pod needs them, or while a pod that is listed itself starts. */
 const MAY_BE_IDLE = ["services", "persistentvolumeclaims"];
 
+interface ProblemsProps {
+  namespace: string;
+  cluster: Remote<Cluster>;
+  nodes: Remote<Rows>;
+}
 interface Suspect {
   target: Reference;
   metadata: ApiObject["metadata"];
@@ -109,16 +114,7 @@ function Problem({
 }
 
 /** Says that nothing is broken only once every source has answered, and names those that the user may not read. */
-function NoProblems({
-  namespace,
-  sources,
-  cluster,
-}: {
-  namespace: string;
-  sources: Source[];
-  cluster: Remote<Cluster>;
-}): JSX.Element {
-  const nodes = useWindow({ resource: "nodes" }, { limit: 0 });
+function NoProblems({ namespace, cluster, nodes, sources }: ProblemsProps & { sources: Source[] }): JSX.Element {
   const chosen = useWindow(
     { resource: "namespaces", fieldSelector: fieldSelector({ "metadata.name": namespace }) },
     { limit: 0 },
@@ -149,7 +145,7 @@ function NoProblems({
   return <Explanation finding={{ state: "healthy", explanation: "No problems found", advice }} />;
 }
 
-export function Problems({ namespace, cluster }: { namespace: string; cluster: Remote<Cluster> }): JSX.Element {
+export function Problems({ namespace, cluster, nodes }: ProblemsProps): JSX.Element {
   const workloads = [
     useSource("deployments.apps", namespace),
     useSource("statefulsets.apps", namespace),
@@ -189,7 +185,7 @@ export function Problems({ namespace, cluster }: { namespace: string; cluster: R
       ))}
       {more}
       {ofCluster.length + unique.size + more.length === cleared && (
-        <NoProblems namespace={namespace} sources={sources} cluster={cluster} />
+        <NoProblems namespace={namespace} sources={sources} cluster={cluster} nodes={nodes} />
       )}
     </Card>
   );

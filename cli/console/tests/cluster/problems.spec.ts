@@ -10,6 +10,17 @@ test("Home shows a pod between its crashes, and nothing that is idle or supersed
   await expect(problems).toContainText("This namespace does not exist");
   xebec("apply -f tests/cluster/problems.yaml");
   expect(xebec("why -n dock service/parked")).toContain("has no pods: deployment/parked is scaled to 0");
+  // Admission rejects the pods of this second backend.
+  const labels = { app: "parked", track: "next" };
+  const pod = { priorityClassName: "absent", containers: [{ name: "app", image: "localhost/busybox:1" }] };
+  const spec = { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } };
+  xebec(
+    "create -n dock -f -",
+    JSON.stringify({ apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "next" }, spec }),
+  );
+  expect(xebec("why -n dock service/parked")).toContain("no running pod matches");
+  xebec("delete -n dock deployment/next");
+
   xebec("create -n dock job first --from=cronjob/report");
   await expect(problems).toContainText("Job first has failed");
 

@@ -42,9 +42,11 @@ fn start_stop_and_restart(plan: &ClusterPlan, binary: &Path, log: &Path) -> Resu
         "All objects are ready.",
         "/visits] The page is open",
         "/visits] The API answers",
+        "/#code=",
     ] {
         wait::until(expected, STARTUP_TIMEOUT, || expect_in_log(log, expected))?;
     }
+    sign_in_to_console(&host, log)?;
     let api = format!("https://{}:6443/version", host.address);
     let from_outside = command::run("curl", &["--silent", "--insecure", "--max-time", "5", "--noproxy", "*", &api]);
     ensure!(from_outside.is_err(), "the API is reachable from another machine: {from_outside:?}");
@@ -87,15 +89,28 @@ fn objects() -> Value {
 
 /// Requests the page on localhost, as a local user would, until it has at least `min_lines` lines.
 fn wait_for_page(dev: &mut Process, host: &Host, min_lines: usize) -> Result<()> {
-    let (namespace, url) = (nsenter_net_flag(host), format!("http://localhost:{}/", shop::NODE_PORT));
-    let fixed = ["curl", "--silent", "--show-error", "--fail", "--max-time", "5", "--noproxy", "*"];
-    let arguments = [&[namespace.as_str()][..], &fixed, &[url.as_str()]].concat();
+    let url = format!("http://localhost:{}/", shop::NODE_PORT);
     wait::until("the page", STARTUP_TIMEOUT, || {
         dev.check_running()?;
-        let page = command::run("nsenter", &arguments)?;
+        let page = curl_on(host, &[&url])?;
         ensure!(page.lines().count() >= min_lines, "the page contains {page:?}");
         Ok(())
     })
+}
+
+fn sign_in_to_console(host: &Host, log: &Path) -> Result<()> {
+    let text = std::fs::read_to_string(log)?;
+    let (origin, code) = text.split_whitespace().find_map(|word| word.split_once("/#code=")).context("no link")?;
+    let body = json!({"code": code}).to_string();
+    let url = format!("{origin}/console/sign-in");
+    let answer = curl_on(host, &["--header", &format!("Origin: {origin}"), "--data", &body, &url])?;
+    ensure!(serde_json::from_str::<Value>(&answer)?["token"].is_string(), "the console answered {answer}");
+    Ok(())
+}
+
+fn curl_on(host: &Host, arguments: &[&str]) -> Result<String> {
+    let fixed = ["curl", "--silent", "--show-error", "--fail", "--max-time", "5", "--noproxy", "*"];
+    command::run("nsenter", &[&[nsenter_net_flag(host).as_str()][..], &fixed, arguments].concat())
 }
 
 /// Returns the host's network interfaces, nftables rules and unreachable routes.

@@ -3,13 +3,11 @@
 use anyhow::Result;
 use serde_json::Value;
 use xebec_model::networking::ingress_class::{CONTROLLER, IS_DEFAULT, NO_CLASS_REASON, RESERVATION_CLASS};
-use xebec_proto::v1::Representation;
 
 use super::finding::{Finding, Health};
 use super::pod_context::{first_line, list, text};
-use super::{CrashLogs, ignore_forbidden};
-use crate::args::Filter;
-use crate::client::{Kinds, ListQuery, Session};
+use super::{CrashLogs, ignore_forbidden, list_if_allowed};
+use crate::client::{Kinds, Session};
 use crate::print;
 
 pub(super) async fn explain(
@@ -22,7 +20,7 @@ pub(super) async fn explain(
     let name = print::name(ingress);
     let edit = format!("`xebec edit ingress {name}`");
     let address = &ingress["status"]["loadBalancer"]["ingress"][0];
-    let classes = list_classes(session, kinds).await?;
+    let classes = list_if_allowed(session, kinds.find("ingressclasses")?).await?;
     let class = classes.as_deref().and_then(|classes| class_of(ingress, classes));
     let missing_class = (classes.is_some() && class.is_none()).then(|| explain_missing_class(ingress, &edit));
     // With an address, it may be served by a controller that needs no IngressClass.
@@ -60,13 +58,6 @@ pub(super) async fn explain(
             Finding::pending("has no address yet", warning.as_deref().unwrap_or(advice))
         }
     })
-}
-
-/// Returns `None` if the user may not list IngressClasses.
-async fn list_classes(session: &Session, kinds: &Kinds) -> Result<Option<Vec<Value>>> {
-    let kind = kinds.find("ingressclasses")?;
-    let query = ListQuery { kind, name: None, filter: &Filter::default(), representation: Representation::Object };
-    Ok(ignore_forbidden(session.list(&query).await)?.map(|result| result.items))
 }
 
 fn class_name(ingress: &Value) -> Option<&str> {

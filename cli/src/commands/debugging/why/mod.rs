@@ -221,6 +221,12 @@ async fn events_of(session: &Session, kinds: &Kinds, kind: &Kind, object: &Value
     Ok(found)
 }
 
+/// Lists a resource in the session's namespace. Returns `None` if the user may not.
+pub(in crate::commands) async fn list_if_allowed(session: &Session, kind: &Kind) -> Result<Option<Vec<Value>>> {
+    let query = ListQuery { kind, name: None, filter: &Filter::default(), representation: Representation::Object };
+    Ok(ignore_forbidden(session.list(&query).await)?.map(|result| result.items))
+}
+
 /// Turns a permission error into `None`, so that data the user may not read is left out.
 pub(in crate::commands) fn ignore_forbidden<T>(result: Result<T>) -> Result<Option<T>> {
     match result {

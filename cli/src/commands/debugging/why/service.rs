@@ -6,12 +6,11 @@ use anyhow::Result;
 use serde_json::Value;
 use tokio_stream::StreamExt;
 use xebec_proto::v1::port_forward_input::Input;
-use xebec_proto::v1::{PortForwardInput, PortForwardOpen, Representation};
+use xebec_proto::v1::{PortForwardInput, PortForwardOpen};
 
 use super::finding::Finding;
 use super::pod_context::{list, text};
-use crate::args::Filter;
-use crate::client::{Kinds, ListQuery, Session};
+use crate::client::{Kinds, Session};
 use crate::commands::pods::every_container;
 use crate::print;
 
@@ -27,27 +26,29 @@ pub(super) fn without_selector(service: &Value) -> Option<Finding> {
     service["spec"]["selector"].is_null().then_some(Finding { advice, ..found })
 }
 
-/// Finds a workload without replicas whose pods the Service would select.
+/// Explains a Service whose workloads are all scaled to 0.
 pub(super) async fn scaled_to_zero(session: &Session, kinds: &Kinds, service: &Value) -> Result<Option<Finding>> {
-    let is_stopped_backend = |workload: &&Value| {
+    let is_backend = |workload: &&Value| {
         let labels = &workload["spec"]["template"]["metadata"]["labels"];
         let mut selector = service["spec"]["selector"].as_object().into_iter().flatten();
-        workload["spec"]["replicas"] == 0 && selector.all(|(key, value)| labels[key] == *value)
+        selector.all(|(key, value)| labels[key] == *value)
     };
-    let filter = Filter::default();
+    let mut stopped = None;
     for kind in ["deployment", "statefulset"] {
-        let query =
-            ListQuery { kind: kinds.find(kind)?, name: None, filter: &filter, representation: Representation::Object };
-        let listed = super::ignore_forbidden(session.list(&query).await)?;
-        if let Some(workload) = listed.iter().flat_map(|listed| &listed.items).find(is_stopped_backend) {
-            let name = print::name(workload);
-            return Ok(Some(Finding::pending(
-                format!("has no pods: {kind}/{name} is scaled to 0"),
-                format!("`xebec scale {kind}/{name} --replicas=1` starts one"),
-            )));
+        let listed = super::list_if_allowed(session, kinds.find(kind)?).await?;
+        for workload in listed.iter().flatten().filter(is_backend) {
+            if workload["spec"]["replicas"] != 0 {
+                return Ok(None);
+            }
+            stopped.get_or_insert_with(|| format!("{kind}/{}", print::name(workload)));
         }
     }
-    Ok(None)
+    Ok(stopped.map(|workload| {
+        Finding::pending(
+            format!("has no pods: {workload} is scaled to 0"),
+            format!("`xebec scale {workload} --replicas=1` starts one"),
+        )
+    }))
 }
 
 /// A pod may listen on ports that it does not declare, and the reverse, so a TCP port is tested with a connection.

@@ -51,10 +51,7 @@ fn has_profiles(object: &Value) -> bool {
 
 /// Returns the quotas of the session's namespace.
 pub(super) async fn quotas(session: &Session, kinds: &Kinds) -> Result<Option<Vec<Value>>> {
-    let filter = Filter::default();
-    let representation = Representation::Object;
-    let listed = ListQuery { kind: kinds.find("resourcequotas")?, name: None, filter: &filter, representation };
-    Ok(why::ignore_forbidden(session.list(&listed).await)?.map(|response| response.items))
+    why::list_if_allowed(session, kinds.find("resourcequotas")?).await
 }
 
 /// Returns the pod as admission would complete it, with the additions from its namespace, priority class and runtime
