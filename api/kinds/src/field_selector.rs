@@ -56,10 +56,7 @@ impl FieldSelector {
 
     /// Whether an object with these fields matches. A missing field counts as empty.
     pub fn matches(&self, fields: &BTreeMap<&'static str, String>) -> bool {
-        self.terms.iter().all(|term| {
-            let found = fields.get(term.field.as_str()).map_or("", String::as_str);
-            (found == term.value) == term.equal
-        })
+        self.matches_known(|field| Some(fields.get(field).map_or("", String::as_str))) == Some(true)
     }
 
     /// Like [`Self::matches`], with the fields that `lookup` knows. Returns `None` if another field is needed.

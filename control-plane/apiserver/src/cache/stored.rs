@@ -96,11 +96,15 @@ impl DeleteOutcome {
     /// The response body: the object if it is terminating. If it was removed, its last state or a Status, depending on
     /// the kind.
     pub fn response_body(&self, kind: &Kind) -> Bytes {
-        match self {
-            DeleteOutcome::Terminating(stored) => stored.to_json(),
-            DeleteOutcome::Removed(stored) if kind.shown_deleted => stored.to_json(),
-            DeleteOutcome::Removed(stored) => stored.success(kind).to_string().into(),
+        match self.shown(kind) {
+            Some(stored) => stored.to_json(),
+            None => self.stored().success(kind).to_string().into(),
         }
+    }
+
+    /// The object, unless the response is a Status.
+    pub(crate) fn shown(&self, kind: &Kind) -> Option<&Stored> {
+        (kind.shown_deleted || matches!(self, DeleteOutcome::Terminating(_))).then(|| self.stored())
     }
 
     /// The object's state after the delete.

@@ -13,9 +13,7 @@ use xebec_model::{Status, Subresource};
 
 use super::negotiate::{self, Negotiated, ResponseForm};
 use super::{RestRequest, body, list, logs, respond, streams, watch, window};
-use crate::registry::{
-    ApplyConfiguration, DeleteOptions, DeleteOutcome, FieldValidation, Patch, Scope, Stored, Target, WriteOptions,
-};
+use crate::registry::{ApplyConfiguration, DeleteOptions, FieldValidation, Patch, Scope, Stored, Target, WriteOptions};
 use crate::request::path::Resource;
 
 /// The media type of server-side apply.
@@ -149,9 +147,8 @@ fn write_options(call: &RestRequest) -> Result<WriteOptions, Status> {
 async fn delete(call: &RestRequest, target: &Target, body: Body) -> Result<Response, Status> {
     let options = delete_options(call, body).await?;
     let deleted = call.state.registry.delete(&call.cx, target, &options).await?;
-    let shows_object = target.kind.shown_deleted || matches!(deleted, DeleteOutcome::Terminating(_));
     let part = negotiate::for_kind(&call.headers, target.kind).ok().and_then(|negotiated| negotiated.protobuf);
-    if let Some(message) = part.filter(|_| shows_object).and_then(|part| part.message(deleted.stored())) {
+    if let Some(message) = part.and_then(|part| part.message(deleted.shown(target.kind)?)) {
         return Ok(respond::protobuf(StatusCode::OK, message.to_body()));
     }
     Ok(respond::json_bytes(StatusCode::OK, deleted.response_body(target.kind)))
