@@ -44,7 +44,7 @@ use std::process::ExitCode;
 
 use args::{
     Arguments, AuthCommand, ChangeCommand, Command, Connection, MachineCommand, OperatorCommand, PodCommand,
-    WorkloadCommand,
+    UserCommand, WorkloadCommand,
 };
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
@@ -119,6 +119,7 @@ fn must_run_to_completion(command: &Command) -> bool {
                 | OperatorCommand::Taint(_)
                 | OperatorCommand::Certificate(_)
                 | OperatorCommand::Auth(AuthCommand::Reconcile(_))
+                | OperatorCommand::User(UserCommand::Add { .. })
         ),
         _ => false,
     }

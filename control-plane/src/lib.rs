@@ -4,8 +4,9 @@
 //! ```text
 //!  server                             the listener and the wiring of all parts
 //!  acme manifests                     ACME certificates; applying a master's manifests directory
-//!  grpc cluster                       the gRPC API; cluster operations
-//!  controller_manager                 runs the controllers and the scheduler on the leader
+//!  cluster                            cluster operations
+//!  users                              adding and revoking people
+//!  controller_manager grpc            runs the controllers and the scheduler on the leader; the gRPC API
 //!  agent_sessions bootstrap           sessions with node agents; joining the cluster
 //!  pki throttle warnings              certificates; limiting concurrent work; warnings for operators
 //! ```
@@ -19,9 +20,12 @@ mod warnings;
 pub mod agent_sessions;
 pub mod bootstrap;
 
-pub mod cluster;
 pub mod controller_manager;
 pub mod grpc;
+
+mod users;
+
+pub mod cluster;
 
 mod acme;
 mod manifests;

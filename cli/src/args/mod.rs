@@ -59,6 +59,7 @@ pub(crate) use cluster::masters::{
 };
 pub(crate) use cluster::nodes::{DrainArguments, NodeSelection, TaintArguments};
 pub(crate) use cluster::operators::OperatorCommand;
+pub(crate) use cluster::users::UserCommand;
 pub(crate) use command_line::{CommandLine, normalize_bool_flags};
 pub(crate) use common_flags::{MutationFlags, Overrides, PrintOptions, Validation, WriteFlags};
 pub(crate) use config::{

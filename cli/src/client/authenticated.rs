@@ -47,6 +47,13 @@ impl CredentialedChannel {
     pub(super) fn in_process(caller: ConsoleCaller) -> Self {
         Self(Transport::InProcess(Arc::new(caller)))
     }
+
+    pub(super) fn link(&self) -> Option<&Link> {
+        match &self.0 {
+            Transport::Network(shared) => Some(&shared.link),
+            Transport::InProcess(_) => None,
+        }
+    }
 }
 
 impl Shared {

@@ -32,6 +32,7 @@ pub(crate) use traced::RequestTrace;
 use xebec_control_plane::server::console::ConsoleCaller;
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::objects_client::ObjectsClient;
+use xebec_proto::v1::users_client::UsersClient;
 use xebec_proto::v1::{Kind, Target};
 
 use crate::args::{Connection, WriteFlags};
@@ -127,6 +128,11 @@ impl Session {
         &self.server
     }
 
+    /// Returns the name in the server's certificate, if the kubeconfig sets one.
+    pub(crate) fn server_name(&self) -> Option<&str> {
+        self.channel.link()?.route.server_name.as_deref()
+    }
+
     /// Returns the default namespace.
     pub(crate) fn namespace(&self) -> &str {
         &self.namespace
@@ -141,6 +147,11 @@ impl Session {
     /// Returns a client for the cluster API.
     pub(crate) fn cluster(&self) -> ClusterClient<CredentialedChannel> {
         ClusterClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
+    }
+
+    /// Returns a client for the users API.
+    pub(crate) fn users(&self) -> UsersClient<CredentialedChannel> {
+        UsersClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_SIZE)
     }
 
     /// Wraps `message` in a request with the session's timeout.

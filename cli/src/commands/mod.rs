@@ -4,7 +4,7 @@
 //! ```text
 //! basic      create, expose, run, set, get, edit, delete, label, annotate
 //! deploy     rollout, scale, autoscale, plan, up
-//! cluster    cluster, certificate, cluster-info, top, cordon, drain, taint, token, snapshot, secrets-encryption
+//! cluster    cluster, certificate, cluster-info, top, cordon, drain, taint, token, user, snapshot, secrets-encryption
 //! debugging  describe, logs, attach, exec, port-forward, proxy, cp, auth, debug, events, why
 //! console    console
 //! advanced   diff, apply, patch, replace, wait, kustomize

@@ -8,6 +8,7 @@ mod contexts;
 mod disk;
 mod entries;
 mod file;
+pub(crate) mod handout;
 mod in_cluster;
 mod locate;
 mod model;

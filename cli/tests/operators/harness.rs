@@ -165,9 +165,14 @@ impl Masters {
     /// Runs a command against a master as its admin. There is no failover, because without a home directory the other
     /// masters are not cached.
     pub(crate) fn try_run(&self, master: &str, args: &[&str]) -> CommandResult {
+        self.try_run_as(&self.dir(master).join("admin.kubeconfig"), args)
+    }
+
+    /// Like `try_run`, as the user of another kubeconfig.
+    pub(crate) fn try_run_as(&self, kubeconfig: &Path, args: &[&str]) -> CommandResult {
         let mut command = xebec_command(self.home.path());
         command.env("HOME", "/dev/null").args(args);
-        command.arg("--kubeconfig").arg(self.dir(master).join("admin.kubeconfig"));
+        command.arg("--kubeconfig").arg(kubeconfig);
         let result = command.output().expect("the binary starts");
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("the output is UTF-8");
         let (success, code) = (result.status.success(), result.status.code());

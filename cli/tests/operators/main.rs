@@ -11,3 +11,4 @@ mod harness;
 mod installed;
 mod kubectl_parity;
 mod plan_and_up;
+mod users;

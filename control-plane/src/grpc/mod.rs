@@ -66,7 +66,7 @@ fn context<T>(request: &Request<T>) -> Result<RequestContext, Status> {
 }
 
 /// Converts an API Status to a gRPC status.
-fn to_grpc_status(status: Status) -> tonic::Status {
+pub(crate) fn to_grpc_status(status: Status) -> tonic::Status {
     let json = status.to_json().to_string();
     xebec_proto::status::to_tonic(status.code, json.into(), status.message)
 }

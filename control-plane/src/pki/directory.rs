@@ -23,7 +23,7 @@ use super::rotating::ReloadableCert;
 use super::{Ca, PkiError, files, kubeconfig, renewal, secrets_keys, tls as own_tls};
 
 /// User name of a new cluster's administrator.
-const ADMIN: &str = "kubernetes-admin";
+pub(crate) const ADMIN: &str = "kubernetes-admin";
 /// Name of the admin's kubeconfig in the data directory.
 pub const KUBECONFIG: &str = "admin.kubeconfig";
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cache ◄─ store      authorizer ◄─ cache      registry ◄─ store, cache, authorizer, admission
-//! gRPC: Bootstrap, Cluster, Objects, Nodes     REST: health, the registry's router
+//! gRPC: Bootstrap, Cluster, Objects, Nodes, Users     REST: health, the registry's router
 //! background, on the leader: default objects, CSR signer, ACME certificates, expiry warnings,
 //!                            rewriting Secrets, the controller manager (controllers and scheduler)
 //! background, on every master: CA rotation
@@ -24,6 +24,7 @@ use xebec_apiserver::audit::Auditor;
 use xebec_apiserver::authn::Authenticator;
 use xebec_apiserver::authn::bearer::BearerTokens;
 use xebec_apiserver::authn::service_account::ServiceAccountTokens;
+use xebec_apiserver::authn::users::UserTokens;
 use xebec_apiserver::authz::{Authorizer, Rbac, Union};
 use xebec_apiserver::cache::Cache;
 use xebec_apiserver::conversion::{ConversionMetrics, Conversions};
@@ -41,6 +42,7 @@ use xebec_proto::v1::cluster_server::ClusterServer;
 use xebec_proto::v1::liveness_server::LivenessServer;
 use xebec_proto::v1::nodes_server::NodesServer;
 use xebec_proto::v1::objects_server::ObjectsServer;
+use xebec_proto::v1::users_server::UsersServer;
 use xebec_store::Store;
 
 use super::ca_rotation::{CaRotator, TrustDistributor};
@@ -77,6 +79,7 @@ use crate::cluster::snapshots::SnapshotManager;
 use crate::controller_manager::{NodeWatch, RuntimeDeps};
 use crate::grpc::ObjectsService;
 use crate::pki::{OwnCertificates, Pki};
+use crate::users::UsersService;
 use crate::warnings::Warnings;
 use crate::{acme, controller_manager, manifests};
 
@@ -112,8 +115,7 @@ impl Assembly<'_> {
     ) -> Result<(RequestHandler, ServingMonitor), ServerError> {
         let rbac = Arc::new(Rbac::new(self.cache.clone()));
         let authorizer: Arc<dyn Authorizer> = Arc::new(Union::new(self.cache.clone(), rbac.clone()));
-        let accounts = self.service_account_tokens();
-        let tokens = Arc::new(BearerTokens::new(accounts, self.cache.clone()));
+        let tokens = self.bearer_tokens(tasks, shutdown);
         let environment: Arc<dyn Environment> = Arc::new(SystemEnvironment);
         let dialler = Dialer::new(self.cache.clone(), environment.clone());
         let (webhooks, conversion_metrics) = (WebhookMetrics::default(), ConversionMetrics::default());
@@ -253,6 +255,12 @@ impl Assembly<'_> {
             settings: trust_distributor.settings(),
             decide: xebec_controllers::reconcile,
         }
+    }
+
+    fn bearer_tokens(&self, tasks: &TaskTracker, shutdown: &CancellationToken) -> Arc<BearerTokens> {
+        let users = Arc::new(UserTokens::new(Arc::new(self.store.clone()), Arc::new(SystemEnvironment)));
+        tasks.spawn(shutdown.clone().run_until_cancelled_owned(users.clone().run()));
+        Arc::new(BearerTokens::new(self.service_account_tokens(), self.cache.clone()).with_users(users))
     }
 
     fn service_account_tokens(&self) -> ServiceAccountTokens {
@@ -406,10 +414,17 @@ impl Assembly<'_> {
             pki: self.pki.clone(),
             beginning: Mutex::default(),
         };
+        let users = UsersService {
+            store: self.store.clone(),
+            registry: registry.clone(),
+            authorizer: authorizer.clone(),
+            pki: self.pki.clone(),
+        };
         let routes = Routes::new(BootstrapServer::new(bootstrap).max_decoding_message_size(MAX_JOIN_REQUEST))
             .add_service(ClusterServer::new(cluster))
             .add_service(LivenessServer::new(LivenessService::new(self.store, hub, authorizer)))
             .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
+            .add_service(UsersServer::new(users))
             .add_service(ObjectsServer::new(objects));
         cluster_id::with_header(routes.into_axum_router(), &self.file.cluster_id)
     }

@@ -76,6 +76,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "network::terminating_endpoints", run: network::terminating_endpoints::run },
     Scenario { name: "node::configmap_update", run: node::configmap_update::run },
     Scenario { name: "security::pod_certificates", run: security::pod_certificates::run },
+    Scenario { name: "security::revoked_user", run: security::revoked_user::run },
     Scenario { name: "cli::follow_logs", run: cli::follow_logs::run },
     Scenario { name: "node::static_pod", run: node::static_pod::run },
     Scenario { name: "network::service_cidr", run: network::service_cidr::run },

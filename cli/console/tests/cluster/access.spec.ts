@@ -1,7 +1,7 @@
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "@playwright/test";
-import { button, card, sessionToken, tab, variable, xebec } from "../support";
+import { button, card, openShell, sessionToken, tab, variable, xebec } from "../support";
 import { STOREFRONT, test } from "./harbour";
 
 for (const [place, flags] of [
@@ -102,6 +102,19 @@ test("a session on a master is no API credential, and ends with the token that s
   expect((await request.post(`${server}/console/links`)).status()).toBe(401);
   xebec("delete serviceaccount robot -n harbour");
   await expect(page.getByText("Sign in to Xebec")).toBeVisible();
+});
+
+test("revoking a user ends their session and its shell", async ({ page, signIn }, { outputDir }) => {
+  const kubeconfig = `${outputDir}/ella.yaml`;
+  mkdirSync(outputDir, { recursive: true });
+  writeFileSync(kubeconfig, xebec("user add ella --role edit -n harbour"));
+  const { visit } = await signIn("--remote", `--kubeconfig=${kubeconfig}`);
+  await visit(`${STOREFRONT}/shell`);
+  await openShell(page);
+  xebec("user revoke ella");
+  const revoked = Date.now();
+  await page.getByText("Sign in to Xebec").waitFor();
+  console.log(`signed out ${Date.now() - revoked} ms after the revocation`);
 });
 
 test("the masters reserve the console's port, so that no pod gets its origin", async () => {

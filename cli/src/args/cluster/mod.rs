@@ -4,3 +4,4 @@ pub(super) mod access;
 pub(super) mod masters;
 pub(super) mod nodes;
 pub(super) mod operators;
+pub(super) mod users;

@@ -4,7 +4,7 @@ use clap::Subcommand;
 
 use crate::args::{
     ApiResourcesArguments, AuthCommand, CertificateCommand, ClusterInfoArguments, ConfigCommand, DrainArguments,
-    ExplainArguments, NodeSelection, TaintArguments,
+    ExplainArguments, NodeSelection, TaintArguments, UserCommand,
 };
 
 /// Commands for nodes, access control and API discovery.
@@ -24,6 +24,9 @@ pub(crate) enum OperatorCommand {
     /// Inspect authorization and your identity
     #[command(subcommand)]
     Auth(AuthCommand),
+    /// Give people a kubeconfig, list them and revoke their access
+    #[command(subcommand)]
+    User(UserCommand),
     /// Display the addresses of the control plane and cluster services
     ClusterInfo(ClusterInfoArguments),
     /// Print the supported API resources

@@ -1,4 +1,4 @@
-//! Cluster management commands: masters, nodes, certificates, join tokens and snapshots.
+//! Cluster management commands: masters, nodes, certificates, join tokens, users and snapshots.
 
 pub(super) mod certificate;
 pub(super) mod cluster_info;
@@ -12,3 +12,4 @@ pub(crate) mod snapshot;
 pub(super) mod taint;
 pub(crate) mod token;
 pub(crate) mod top;
+pub(super) mod user;

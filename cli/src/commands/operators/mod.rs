@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 
 use super::cluster::cordon::Schedulability;
-use super::cluster::{certificate, cluster_info, cordon, drain, taint};
+use super::cluster::{certificate, cluster_info, cordon, drain, taint, user};
 use super::debugging::auth;
 use super::discovery::{api_resources, api_versions, explain};
 use super::settings::config;
@@ -19,6 +19,7 @@ pub(crate) async fn run(connection: &Connection, command: OperatorCommand) -> Re
         OperatorCommand::Taint(arguments) => taint::run(connection, arguments).await,
         OperatorCommand::Certificate(command) => certificate::run(connection, command).await,
         OperatorCommand::Auth(command) => return auth::run(connection, command).await,
+        OperatorCommand::User(command) => user::run(connection, command).await,
         OperatorCommand::ClusterInfo(arguments) => cluster_info::run(connection, &arguments).await,
         OperatorCommand::ApiResources(arguments) => api_resources::run(connection, arguments).await,
         OperatorCommand::ApiVersions => api_versions::run(connection).await,

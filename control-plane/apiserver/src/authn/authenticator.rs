@@ -1,8 +1,8 @@
 //! Authenticates a request by client certificate or else by bearer token, then applies impersonation.
 //!
 //! Credentials are checked per request, not per connection, so revoking a credential or deleting an account or node
-//! takes effect on the next request. The checks read only memory. If a correctly signed credential refers to something
-//! that is missing, the master first makes sure that it is not just lagging behind the others.
+//! takes effect on the next request. If a correctly signed credential refers to something that is missing, the master
+//! first makes sure that it is not just lagging behind the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use xebec_model::Status;
 
 use super::User;
-use super::bearer::{self, BearerTokenError, BearerTokens};
+use super::bearer::{self, BearerTokenError, BearerTokens, PersonToken};
 use super::certificate::ClientCertificate;
 use super::credentials::{self, CertificateStatus};
 use super::impersonation::ImpersonatedUser;
@@ -54,7 +54,7 @@ impl Authenticator {
         let certificate = extensions.get::<Arc<ClientCertificate>>().cloned();
         let caller = match (certificate, bearer::token_from_headers(headers)) {
             (Some(certificate), _) => Some(self.authenticate_certificate(&certificate).await?),
-            (None, Some(token)) => Some(self.authenticate_token(&token).await?),
+            (None, Some(token)) => Some(self.authenticate_token(&token, extensions).await?),
             (None, None) => None,
         };
         let Some(caller) = caller else { return Ok(()) };
@@ -99,7 +99,20 @@ impl Authenticator {
         }
     }
 
-    async fn authenticate_token(&self, token: &str) -> Result<Arc<User>, Status> {
+    async fn authenticate_token(&self, token: &str, extensions: &mut Extensions) -> Result<Arc<User>, Status> {
+        match self.tokens.authenticate_person(token).await? {
+            PersonToken::Accepted(user, access) => {
+                if let Some(access) = access {
+                    extensions.insert(access);
+                }
+                return Ok(Arc::new(user));
+            }
+            PersonToken::Rejected(reason) => {
+                tracing::debug!(refusal = reason, "rejected bearer token");
+                return Err(Status::unauthorized());
+            }
+            PersonToken::Other => {}
+        }
         let verify = || self.tokens.authenticate(token, &[], self.environment.now());
         let found = match verify() {
             Err(error) if error.may_be_stale() => {

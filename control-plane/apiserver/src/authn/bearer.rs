@@ -1,4 +1,4 @@
-//! Extracts bearer tokens from requests and verifies them as ServiceAccount tokens or bootstrap tokens.
+//! Extracts bearer tokens from requests and verifies the tokens of ServiceAccounts, new machines and people.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,13 +9,16 @@ use http::HeaderMap;
 use http::header::{AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL};
 use jiff::Timestamp;
 use xebec_kinds::kinds::SECRET;
+use xebec_model::Status;
 use xebec_proto::headers::list_items;
 
 use super::bootstrap_token::{self, BootstrapToken};
-use super::jwt;
 use super::service_account::verify::TokenError;
 use super::service_account::{ServiceAccountTokens, VerifiedToken};
+use super::users::{UserToken, UserTokens};
+use super::{User, jwt};
 use crate::cache::Cache;
+use crate::request::RevocableAccess;
 
 /// The prefix of a token that is sent as a WebSocket subprotocol. Browsers cannot set other headers on a WebSocket.
 pub(crate) const SUBPROTOCOL_PREFIX: &str = "base64url.bearer.authorization.k8s.io.";
@@ -42,6 +45,16 @@ fn from_subprotocol(headers: &HeaderMap) -> Option<String> {
 pub struct BearerTokens {
     accounts: ServiceAccountTokens,
     cache: Arc<Cache>,
+    users: Option<Arc<UserTokens>>,
+}
+
+/// The result of checking whether a token is a person's.
+pub(crate) enum PersonToken {
+    Accepted(User, Option<RevocableAccess>),
+    /// With the reason.
+    Rejected(String),
+    /// The token is left to [`BearerTokens::authenticate`].
+    Other,
 }
 
 /// The reason why a bearer token was rejected.
@@ -71,7 +84,33 @@ impl BearerTokenError {
 impl BearerTokens {
     /// Verifies ServiceAccount tokens with `accounts`, and bootstrap tokens against the Secrets in `cache`.
     pub fn new(accounts: ServiceAccountTokens, cache: Arc<Cache>) -> Self {
-        Self { accounts, cache }
+        Self { accounts, cache, users: None }
+    }
+
+    /// Also accepts the tokens of `xebec user add`.
+    #[must_use]
+    pub fn with_users(self, users: Arc<UserTokens>) -> Self {
+        Self { users: Some(users), ..self }
+    }
+
+    /// Verifies the token if it is a person's, which may take a request to another server.
+    pub(crate) async fn authenticate_person(&self, token: &str) -> Result<PersonToken, Status> {
+        if let Some((users, token)) = self.users.as_ref().zip(UserToken::parse(token)) {
+            return Ok(match users.authenticate(&token).await? {
+                Some((user, access)) => PersonToken::Accepted(user, Some(access)),
+                None => PersonToken::Rejected("the user's token is unknown, expired or revoked".to_owned()),
+            });
+        }
+        Ok(PersonToken::Other)
+    }
+
+    /// Returns the first of `audiences` that is the API server's; empty means its own.
+    pub(crate) fn api_audience<'a>(&'a self, audiences: &'a [String]) -> Option<&'a str> {
+        let issuers = self.accounts.issuers();
+        match audiences {
+            [] => Some(issuers.current()),
+            _ => audiences.iter().find(|audience| issuers.contains(audience)).map(String::as_str),
+        }
     }
 
     /// The ServiceAccount token issuer and verifier.
@@ -91,13 +130,7 @@ impl BearerTokens {
             return Ok(self.accounts.verify(token, audiences, now)?);
         }
         let token = BootstrapToken::parse(token).ok_or(BearerTokenError::Form)?;
-        let issuers = self.accounts.issuers();
-        let audience = match audiences {
-            [] => issuers.current(),
-            _ => {
-                audiences.iter().find(|audience| issuers.contains(audience)).ok_or(BearerTokenError::Audience)?.as_str()
-            }
-        };
+        let audience = self.api_audience(audiences).ok_or(BearerTokenError::Audience)?;
         let stored = self.cache.get(&SECRET, Some(bootstrap_token::NAMESPACE), &token.secret_name());
         let secret = stored.and_then(|stored| stored.object.decode().ok());
         let user = secret.and_then(|secret| token.authenticate(&secret, now)).ok_or(BearerTokenError::Bootstrap)?;

@@ -3,6 +3,7 @@
 //! ```text
 //!  client certificate (verified by TLS) ─► certificate ─► credentials: bound to its node? ──────────┐
 //!  Authorization: Bearer … ─► bearer ─┬─► service_account: signature, dates, bound objects ─────────┼─► User ─► impersonation
+//!                                     ├─► users: a record in the store ─────────────────────────────┤
 //!                                     └─► bootstrap_token: a Secret in kube-system ─────────────────┘
 //! ```
 //!
@@ -18,6 +19,7 @@ pub mod impersonation;
 pub mod jwt;
 pub mod service_account;
 pub mod token_secrets;
+pub mod users;
 
 pub use authenticator::{Authenticator, Impersonator};
 pub use user::User;

@@ -12,6 +12,7 @@ pub(crate) mod options;
 pub(crate) mod path;
 pub mod query;
 mod remote_address;
+mod revocable;
 mod stalled;
 mod target;
 pub mod user;
@@ -31,6 +32,7 @@ pub use options::{
 };
 pub(crate) use path::percent_decode;
 pub use remote_address::RemoteAddress;
+pub use revocable::RevocableAccess;
 pub use stalled::{STALLED_AFTER, Stall, StalledWrites};
 pub use target::MAX_WRITE_DURATION;
 pub use target::{RequestContext, Scope, Target};

@@ -58,7 +58,7 @@ use crate::outbound::{Dialer, NodeReports, NodeStreams};
 use crate::registry::{Registry, RequestContext};
 use crate::request::path::{Address, Route};
 use crate::request::query::Query;
-use crate::request::{MAX_WRITE_DURATION, RequestLine};
+use crate::request::{MAX_WRITE_DURATION, RequestLine, RevocableAccess};
 
 /// Timeout of a request, excluding streams and admission webhooks.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -93,6 +93,7 @@ struct RestRequest {
     headers: http::HeaderMap,
     /// The connection, for requests that upgrade from HTTP.
     upgrade: Option<OnUpgrade>,
+    access: Option<RevocableAccess>,
     summaries: Summaries,
 }
 
@@ -144,8 +145,9 @@ async fn serve_local(
     let RequestLine { method, route, query } = line;
     let (route, query) = (route?, query?);
     let upgrade = parts.extensions.remove::<OnUpgrade>();
+    let access = parts.extensions.remove::<RevocableAccess>();
     let (pretty, gzip) = (query.flag("pretty"), postprocess::accepts_gzip(&parts.headers));
-    let call = RestRequest { state, cx, method, query, headers: parts.headers, upgrade, summaries };
+    let call = RestRequest { state, cx, method, query, headers: parts.headers, upgrade, access, summaries };
     let response = route_to(call, route, parts.uri.path(), body).await;
     let mut response = response.unwrap_or_else(|status| respond::status(&status));
     respond::warn(&mut response, &warnings.all());

@@ -128,6 +128,7 @@ impl ClusterService {
                 // and create tokens. Also, the secret of an old token would work with the new CA's hash, which is
                 // public.
                 self.tokens.delete_all(deadline).await.map_err(tokens_status)?;
+                crate::users::revoke_all(&self.store, deadline).await?;
                 self.rotate_secrets_key(deadline).await?;
                 tracing::warn!("CA rotation completed");
                 self.write(CaRotation::end(&state, revision), deadline).await

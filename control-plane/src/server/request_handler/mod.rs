@@ -6,17 +6,20 @@
 //!                                      else 401              else 401                            else 429                 └─► REST router
 //! ```
 
+mod revocation;
+
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::http::{Extensions, HeaderValue, Method, Request, Response, StatusCode, header};
+use revocation::{ACCESS_ENDED, Ending};
 use tower::ServiceExt;
 use xebec_apiserver::audit::Auditor;
 use xebec_apiserver::authn::{Authenticator, Impersonator, User};
 use xebec_apiserver::flow_control::{Classification, Fairness};
 use xebec_apiserver::metrics::RequestMetrics;
-use xebec_apiserver::request::{RemoteAddress, RequestClass, RequestInfo, RequestLine, classify};
+use xebec_apiserver::request::{RemoteAddress, RequestClass, RequestInfo, RequestLine, RevocableAccess, classify};
 use xebec_model::Status;
 
 use super::in_flight::{InFlight, Permit};
@@ -169,15 +172,32 @@ impl RequestHandler {
                 return with_classification(error_response(is_grpc, &status), &classification);
             }
         };
-        let router = if is_grpc { &self.grpc } else { &self.rest };
-        match with_timeout(class, router.clone().oneshot(request)).await {
-            Some(Ok(response)) => with_classification(
+        match with_timeout(class, self.route(request, is_grpc, class)).await {
+            Some(response) => with_classification(
                 self.flow_control.readers.guard(response, admitted.permit, class),
                 &admitted.classification,
             ),
-            Some(Err(never)) => match never {},
             None => error_response(is_grpc, &Status::timeout("the request timed out")),
         }
+    }
+
+    /// After a revocation nothing more is read from the caller, and a stream ends. A short request that was received
+    /// in full gets its response.
+    async fn route(&self, mut request: Request<Body>, is_grpc: bool, class: RequestClass) -> Response<Body> {
+        let router = if is_grpc { &self.grpc } else { &self.rest };
+        let access = request.extensions().get::<RevocableAccess>().cloned();
+        if let Some(access) = &access {
+            request = request.map(|body| revocation::guard(body, access.clone(), Ending::Error));
+        }
+        let of_stream = access.clone().filter(|_| class.is_stream());
+        let Some(Ok(response)) = RevocableAccess::limit(of_stream, router.clone().oneshot(request)).await else {
+            return error_response(is_grpc, &Status::service_unavailable(ACCESS_ENDED));
+        };
+        // An aggregated API may stream in response to any request.
+        let may_last = class.is_stream() || (!is_grpc && response.body().size_hint().exact().is_none());
+        let Some(access) = access.filter(|_| may_last) else { return response };
+        let ending = if is_grpc { Ending::GrpcStatus } else { Ending::Error };
+        response.map(|body| revocation::guard(body, access, ending))
     }
 }
 

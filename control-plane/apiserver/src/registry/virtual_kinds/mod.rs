@@ -68,7 +68,11 @@ impl VirtualKinds {
             tokens: &self.tokens,
             now: self.environment.now(),
         };
-        review["status"] = reviewer.evaluate(target.kind, &review, &cx.user)?;
+        review["status"] = if target.kind == &TOKEN_REVIEW {
+            reviewer.token(&review).await?
+        } else {
+            reviewer.evaluate(target.kind, &review, &cx.user)?
+        };
         Ok(Stored { object: Object::from_value(review)?, revision: 0 })
     }
 }

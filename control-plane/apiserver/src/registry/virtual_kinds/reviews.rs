@@ -14,7 +14,7 @@ use xebec_kinds::Kind;
 use xebec_model::Status;
 
 use crate::authn::User;
-use crate::authn::bearer::BearerTokens;
+use crate::authn::bearer::{BearerTokens, PersonToken};
 use crate::authn::service_account::VerifiedToken;
 use crate::authz::{Attributes, Authorizer, Decision, SubjectRules};
 
@@ -27,7 +27,7 @@ pub(super) struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
-    /// Returns the status of a valid review of this kind, submitted by `user`.
+    /// Returns the status of a valid review of this kind, other than a TokenReview, submitted by `user`.
     pub(super) fn evaluate(&self, kind: &Kind, review: &Value, user: &User) -> Result<Value, Status> {
         match kind.kind {
             "SelfSubjectReview" => Ok(json!({"userInfo": user_info(user)})),
@@ -43,7 +43,6 @@ impl Reviewer<'_> {
                 let namespace = review["spec"]["namespace"].as_str().unwrap_or_default();
                 Ok(rules(&self.authorizer.rules(user, namespace)))
             }
-            "TokenReview" => Ok(self.token(&read::<TokenReview>(review)?)),
             other => Err(Status::internal(format!("unsupported review kind {other}"))),
         }
     }
@@ -54,14 +53,27 @@ impl Reviewer<'_> {
         Ok(access.authorize(&subject, self.authorizer))
     }
 
-    fn token(&self, review: &TokenReview) -> Value {
-        let audiences = review.spec.audiences.clone().unwrap_or_default();
-        match self.tokens.authenticate(review.spec.token.as_deref().unwrap_or_default(), &audiences, self.now) {
+    /// Returns the status of a valid TokenReview.
+    pub(super) async fn token(&self, review: &Value) -> Result<Value, Status> {
+        let spec = read::<TokenReview>(review)?.spec;
+        let token = spec.token.unwrap_or_default();
+        let audiences = spec.audiences.unwrap_or_default();
+        let verified = match self.tokens.authenticate_person(&token).await? {
+            PersonToken::Accepted(user, _) => match self.tokens.api_audience(&audiences) {
+                Some(audience) => Ok(VerifiedToken { user, audiences: vec![audience.to_owned()] }),
+                None => Err("the token is only valid for the API server audience".to_owned()),
+            },
+            PersonToken::Rejected(reason) => Err(reason),
+            PersonToken::Other => {
+                self.tokens.authenticate(&token, &audiences, self.now).map_err(|error| error.to_string())
+            }
+        };
+        Ok(match verified {
             Ok(VerifiedToken { user, audiences }) => {
                 json!({"authenticated": true, "user": user_info(&user), "audiences": audiences})
             }
-            Err(error) => json!({"user": {}, "error": error.to_string()}),
-        }
+            Err(error) => json!({"user": {}, "error": error}),
+        })
     }
 }
 

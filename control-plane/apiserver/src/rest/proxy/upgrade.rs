@@ -15,6 +15,7 @@ use tokio::sync::SemaphorePermit;
 use xebec_model::Status;
 use xebec_proto::headers::list_items;
 
+use crate::request::RevocableAccess;
 use crate::rest::streams::{Keepalive, SESSIONS};
 
 /// Time allowed from the response headers to the upgraded connection: enough to write a few hundred bytes.
@@ -30,6 +31,7 @@ pub(super) struct PendingUpgrade {
     protocol: HeaderValue,
     client: OnUpgrade,
     slot: SemaphorePermit<'static>,
+    access: Option<RevocableAccess>,
 }
 
 impl PendingUpgrade {
@@ -44,7 +46,7 @@ impl PendingUpgrade {
             return Err(Status::bad_request("unable to upgrade: the request must come over HTTP/1.1"));
         };
         let slot = SESSIONS.try_acquire().map_err(|_| Status::too_many_requests("too many streams are open", 1))?;
-        Ok(Some(PendingUpgrade { protocol, client, slot }))
+        Ok(Some(PendingUpgrade { protocol, client, slot, access: parts.extensions.remove() }))
     }
 
     /// Adds the upgrade headers for the same protocol.
@@ -55,11 +57,13 @@ impl PendingUpgrade {
 
     /// Spawns a task that connects both ends once their upgrades complete.
     pub(super) fn join(self, server: OnUpgrade) {
-        let PendingUpgrade { client, slot, .. } = self;
+        let PendingUpgrade { client, slot, access, .. } = self;
         tokio::spawn(async move {
             let both = async { tokio::try_join!(client, server) };
             match tokio::time::timeout(UPGRADE_TIMEOUT, both).await {
-                Ok(Ok((client, server))) => relay(client, server).await,
+                Ok(Ok((client, server))) => {
+                    RevocableAccess::limit(access, relay(client, server)).await.unwrap_or_default()
+                }
                 Ok(Err(error)) => tracing::debug!(%error, "connection upgrade failed"),
                 Err(_) => tracing::debug!("connection upgrade timed out"),
             }

@@ -73,7 +73,7 @@ fn upgrade_request(call: &mut RestRequest) -> Result<UpgradeRequest, Status> {
     let handshake = Handshake::read(&call.method, &call.headers)?;
     let upgrade = call.upgrade.take().ok_or_else(Handshake::missing)?;
     let slot = SESSIONS.try_acquire().map_err(|_| Status::too_many_requests("too many streams are open", 1))?;
-    Ok(UpgradeRequest { handshake, upgrade, slot })
+    Ok(UpgradeRequest { handshake, upgrade, slot, access: call.access.take() })
 }
 
 /// Builds the request to open the stream on the node.

@@ -16,6 +16,8 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use xebec_model::Status;
 use xebec_proto::headers::list_items;
 
+use crate::request::RevocableAccess;
+
 /// The header in which SPDY clients offer subprotocols, and the server returns its choice.
 const STREAM_PROTOCOL: HeaderName = HeaderName::from_static("x-stream-protocol-version");
 const SPDY: &str = "SPDY/3.1";
@@ -102,6 +104,7 @@ pub(super) struct UpgradeRequest {
     pub(super) handshake: Handshake,
     pub(super) upgrade: OnUpgrade,
     pub(super) slot: SemaphorePermit<'static>,
+    pub(super) access: Option<RevocableAccess>,
 }
 
 impl UpgradeRequest {
@@ -111,10 +114,12 @@ impl UpgradeRequest {
         S: FnOnce(Connection) -> F + Send + 'static,
         F: Future<Output = ()> + Send,
     {
-        let UpgradeRequest { handshake, upgrade, slot } = self;
+        let UpgradeRequest { handshake, upgrade, slot, access } = self;
         tokio::spawn(async move {
             match tokio::time::timeout(UPGRADE_TIMEOUT, upgrade).await {
-                Ok(Ok(upgraded)) => session(TokioIo::new(upgraded)).await,
+                Ok(Ok(upgraded)) => {
+                    RevocableAccess::limit(access, session(TokioIo::new(upgraded))).await.unwrap_or_default()
+                }
                 Ok(Err(error)) => tracing::debug!(%error, "connection upgrade failed"),
                 Err(_) => tracing::debug!("connection upgrade timed out"),
             }

@@ -1,0 +1,61 @@
+//! A kubeconfig with one cluster, user and context, to give to another person.
+
+use anyhow::Result;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use xebec_apiserver::outbound::web::is_loopback;
+
+use crate::args::Output;
+use crate::print;
+
+pub(crate) struct Handout<'a> {
+    pub(crate) server: &'a str,
+    pub(crate) server_name: Option<&'a str>,
+    /// `None` for the system's CAs.
+    pub(crate) ca: Option<&'a [u8]>,
+    pub(crate) user: &'a str,
+    /// The content of the user's entry.
+    pub(crate) credential: Value,
+    pub(crate) namespace: Option<&'a str>,
+}
+
+impl Handout<'_> {
+    /// Returns the name of the cluster, and that of the user and the context. They contain the address, so that the
+    /// files of several clusters can be merged.
+    pub(crate) fn names(&self) -> (&str, String) {
+        let cluster = self.server.trim_start_matches("https://");
+        (cluster, format!("{}@{cluster}", self.user))
+    }
+
+    pub(crate) fn print(&self) -> Result<()> {
+        let (cluster_name, name) = self.names();
+        let cluster = without_nulls([
+            ("server", json!(self.server)),
+            ("tls-server-name", json!(self.server_name)),
+            ("certificate-authority-data", json!(self.ca.map(|ca| STANDARD.encode(ca)))),
+        ]);
+        let context = without_nulls([
+            ("cluster", json!(cluster_name)),
+            ("user", json!(name)),
+            ("namespace", json!(self.namespace)),
+        ]);
+        let config = json!({
+            "apiVersion": "v1",
+            "kind": "Config",
+            "clusters": [{"name": cluster_name, "cluster": cluster}],
+            "users": [{"name": name, "user": self.credential}],
+            "contexts": [{"name": name, "context": context}],
+            "current-context": name,
+        });
+        print::out(&print::document(&config, Output::Yaml)?)?;
+        if self.server.parse().is_ok_and(|url| is_loopback(&url)) {
+            print::note(&format!("Warning: {} works only on this machine; edit `server` for another.", self.server));
+        }
+        Ok(())
+    }
+}
+
+fn without_nulls<const N: usize>(fields: [(&str, Value); N]) -> Value {
+    fields.into_iter().filter(|(_, value)| !value.is_null()).collect()
+}
