@@ -1,4 +1,4 @@
-// `unit` needs nothing. The other projects need a cluster: see docs/internals/console.md.
+// `unit` needs nothing, and `sign-in` starts its own servers. The other projects need a cluster: see docs/internals/console.md.
 
 import { existsSync } from "node:fs";
 import { defineConfig } from "@playwright/test";
@@ -9,11 +9,12 @@ const chromium = (process.env.PATH ?? "")
   .find(existsSync);
 
 export default defineConfig({
-  projects: ["unit", "cluster", "failover", "scale"].map((name) => ({
+  projects: ["unit", "cluster", "failover", "scale", "sign-in"].map((name) => ({
     name,
     testDir: `tests/${name}`,
     outputDir: `../../target/console/${name}`,
   })),
+  grep: process.env.KUBERNETES_BIN ? /@kubernetes/ : undefined,
   workers: 1,
   forbidOnly: true,
   reporter: "list",

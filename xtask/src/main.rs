@@ -29,6 +29,7 @@ mod package;
 mod programs;
 mod runtimes;
 mod sim;
+mod tokens;
 mod upgrade;
 
 mod check;
@@ -133,6 +134,8 @@ enum Command {
     ReleaseCheck(release_check::Options),
     /// Check with cargo-semver-checks that the crates still export what the last release did
     Exports,
+    /// Run the tests of ID tokens against kube-apiserver
+    Tokens,
     /// Regenerate the API schema table after k8s-openapi or the supplement has changed
     Codegen,
     /// Regenerate docs/kubernetes-compatibility.md and its lists from upstream Kubernetes and from test coverage
@@ -202,6 +205,7 @@ fn run(command: Command) -> Result<()> {
         Command::Vm(options) => vm::run(&options),
         Command::ReleaseCheck(options) => release_check::run(&options),
         Command::Exports => exports::run(),
+        Command::Tokens => tokens::run(),
         Command::Codegen => codegen::run(),
         Command::Compatibility { peer: true } => compatibility::compare_with_kube_apiserver(),
         Command::Compatibility { peer: false } => compatibility::run(),

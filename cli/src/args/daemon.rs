@@ -94,6 +94,38 @@ pub(crate) struct ServerArguments {
     /// on this master]
     #[arg(long, env = "XEBEC_SERVICE_ACCOUNT_JWKS_URI", value_name = "URL")]
     pub(crate) service_account_jwks_uri: Option<String>,
+    /// URL of an OpenID Connect provider whose ID tokens are accepted
+    #[arg(long, env = "XEBEC_OIDC_ISSUER_URL", value_name = "URL")]
+    pub(crate) oidc_issuer_url: Option<String>,
+    /// Client that ID tokens must be issued for
+    #[arg(long, env = "XEBEC_OIDC_CLIENT_ID", value_name = "ID")]
+    pub(crate) oidc_client_id: Option<String>,
+    /// CA bundle for verifying the provider's certificate [default: the system's trusted CAs]
+    #[arg(long, env = "XEBEC_OIDC_CA_FILE", value_name = "FILE")]
+    pub(crate) oidc_ca_file: Option<PathBuf>,
+    /// Claim with the user name [default: sub]
+    #[arg(long, env = "XEBEC_OIDC_USERNAME_CLAIM", value_name = "CLAIM")]
+    pub(crate) oidc_username_claim: Option<String>,
+    /// Prefix of user names; `-` for none [default: the issuer's URL and `#`, but none for the claim `email`]
+    #[arg(long, env = "XEBEC_OIDC_USERNAME_PREFIX", value_name = "PREFIX")]
+    pub(crate) oidc_username_prefix: Option<String>,
+    /// Claim with the user's groups
+    #[arg(long, env = "XEBEC_OIDC_GROUPS_CLAIM", value_name = "CLAIM")]
+    pub(crate) oidc_groups_claim: Option<String>,
+    /// Prefix of group names, such as `oidc:`. Without one, the provider can put users in `system:masters`
+    #[arg(long, env = "XEBEC_OIDC_GROUPS_PREFIX", value_name = "PREFIX")]
+    pub(crate) oidc_groups_prefix: Option<String>,
+    /// Claim that ID tokens must have; can be repeated
+    #[arg(long, env = "XEBEC_OIDC_REQUIRED_CLAIM", value_name = "CLAIM=VALUE")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "yaml::texts")]
+    pub(crate) oidc_required_claim: Vec<String>,
+    /// Algorithms that ID tokens may be signed with [default: RS256]
+    #[arg(long, env = "XEBEC_OIDC_SIGNING_ALGS", value_name = "NAME", value_delimiter = ',')]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "yaml::texts")]
+    pub(crate) oidc_signing_algs: Vec<String>,
+    /// AuthenticationConfiguration file, instead of the --oidc flags; changes apply without a restart
+    #[arg(long, env = "XEBEC_AUTHENTICATION_CONFIG", value_name = "FILE")]
+    pub(crate) authentication_config: Option<PathBuf>,
     /// Interval between node heartbeats, 1s to 4s; a longer interval saves CPU on the masters when there are thousands
     /// of nodes [default: 1s]
     #[arg(long, env = "XEBEC_NODE_HEARTBEAT_INTERVAL", value_name = "DURATION")]

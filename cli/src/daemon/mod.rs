@@ -2,6 +2,7 @@
 //! proxy, and shuts it down gracefully on SIGTERM or Ctrl-C.
 
 pub(crate) mod agent;
+pub(crate) mod authentication;
 pub(crate) mod console;
 pub(crate) mod dns_standby;
 pub(crate) mod ingress;

@@ -19,7 +19,7 @@ use xebec_proto::session::HeartbeatInterval;
 use super::console::ConsoleSettings;
 use super::server_options::{join, options, saved, with_token};
 use super::signals::Signals;
-use super::{log, notify, snapshots};
+use super::{authentication, log, notify, snapshots};
 use crate::args::{ServerArguments, Span};
 use crate::install::{self, InstallRoot};
 use crate::kubeconfig::admin_copy::AdminKubeconfigCopy;
@@ -40,7 +40,8 @@ pub(crate) async fn run(arguments: ServerArguments, console_app: fn(ConsoleAcces
     let file = arguments.config.as_deref().map(|named| install::file_of_unit(&InstallRoot::new(None), named));
     let settings = with_token(settings::resolve(&arguments, file.as_deref())?)?;
     let (to, mode) = (settings.write_kubeconfig.clone(), settings.write_kubeconfig_mode);
-    let options = options(&settings)?;
+    let mut options = options(&settings)?;
+    options.oidc = authentication::start(&settings)?;
     let config = config(settings.clone())?;
     if config.cluster_init
         && let Some(finding) = check_ranges(&settings, &config).await.into_iter().find(Finding::is_failure)
@@ -90,6 +91,7 @@ pub(crate) async fn run(arguments: ServerArguments, console_app: fn(ConsoleAcces
 pub(crate) fn check(settings: ServerArguments) -> Result<()> {
     let settings = with_token(settings)?;
     options(&settings)?;
+    authentication::check(&settings)?;
     ConsoleSettings::read(&settings)?;
     config(settings).map(drop)
 }

@@ -21,6 +21,7 @@ const CONFLICTING_KEYS: [(&str, &[&str]); 4] = [
 /// Settings that are paths. A service would resolve relative ones against another directory.
 const PATH_KEYS: &[&str] = &[
     "audit-log-path",
+    "authentication-config",
     "cni-bin-dir",
     "cni-conf-dir",
     "console-cert-file",
@@ -31,6 +32,7 @@ const PATH_KEYS: &[&str] = &[
     "image-credential-provider-bin-dir",
     "image-credential-provider-config",
     "kubelet-dir",
+    "oidc-ca-file",
     "pod-manifest-path",
     "private-registry",
     "registry-config-path",

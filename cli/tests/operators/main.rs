@@ -11,4 +11,5 @@ mod harness;
 mod installed;
 mod kubectl_parity;
 mod plan_and_up;
+mod sign_in;
 mod users;

@@ -13,6 +13,9 @@ use xebec_kinds::kinds::POD;
 use xebec_kinds::patch::{self, PatchKind};
 
 use crate::admission::webhooks::response;
+use crate::authn::oidc::{AuthenticationConfig, UnverifiedToken};
+use crate::authn::service_account::Issuers;
+use crate::authn::users::UserToken;
 use crate::conversion::review;
 use crate::encryption::{Key, sealed};
 use crate::registry::read::continue_token::ContinueToken;
@@ -52,6 +55,18 @@ pub fn conversion_response(response: &Value, uid: &str) {
 /// A stored Secret: bytes that were produced without the key never decrypt.
 pub fn encrypted_secret(bytes: &[u8]) {
     assert!(sealed::open(&Key::new([7; 32]), b"/registry/core/secrets/shop/till", bytes).is_none());
+}
+
+/// A person's token, the claims of an ID token, or an `AuthenticationConfiguration`: valid claims have an expiry.
+pub fn sign_in(text: &str) {
+    drop((UserToken::parse(text), UnverifiedToken::parse(text)));
+    let Ok(json) = serde_json::from_str::<Value>(text) else { return };
+    let token = [r#"{"alg":"RS256"}"#, text, ""].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+    if let Some(token) = UnverifiedToken::parse(&token) {
+        let checked = token.check(&["a".to_owned()], &["RS256".to_owned()], jiff::Timestamp::UNIX_EPOCH);
+        assert!(checked.is_err() || !json["exp"].is_null());
+    }
+    drop(AuthenticationConfig::read(json, Vec::new(), &Issuers::default()));
 }
 
 /// A request path: no segment of the parsed address can be mistaken for another path.

@@ -23,6 +23,7 @@ use xebec_apiserver::aggregation::{Aggregator, WatcherDeps};
 use xebec_apiserver::audit::Auditor;
 use xebec_apiserver::authn::Authenticator;
 use xebec_apiserver::authn::bearer::BearerTokens;
+use xebec_apiserver::authn::oidc::OidcAuthenticator;
 use xebec_apiserver::authn::service_account::ServiceAccountTokens;
 use xebec_apiserver::authn::users::UserTokens;
 use xebec_apiserver::authz::{Authorizer, Rbac, Union};
@@ -103,6 +104,7 @@ pub(super) struct Assembly<'a> {
     pub(super) recovery: &'a Arc<Notify>,
     pub(super) secrets: &'a SecretsEncryptionManager,
     pub(super) links: &'a LinkIssuer,
+    pub(super) oidc: &'a Arc<OidcAuthenticator>,
 }
 
 impl Assembly<'_> {
@@ -260,7 +262,8 @@ impl Assembly<'_> {
     fn bearer_tokens(&self, tasks: &TaskTracker, shutdown: &CancellationToken) -> Arc<BearerTokens> {
         let users = Arc::new(UserTokens::new(Arc::new(self.store.clone()), Arc::new(SystemEnvironment)));
         tasks.spawn(shutdown.clone().run_until_cancelled_owned(users.clone().run()));
-        Arc::new(BearerTokens::new(self.service_account_tokens(), self.cache.clone()).with_users(users))
+        let tokens = BearerTokens::new(self.service_account_tokens(), self.cache.clone());
+        Arc::new(tokens.with_users(users).with_oidc(self.oidc.clone()))
     }
 
     fn service_account_tokens(&self) -> ServiceAccountTokens {

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
 use xebec_apiserver::audit::AuditConfig;
+use xebec_apiserver::authn::oidc::OidcAuthenticator;
 use xebec_apiserver::authn::service_account::Issuers;
 use xebec_apiserver::cache::Limits;
 use xebec_model::networking::family::Cidrs;
@@ -46,6 +48,8 @@ pub struct StartOptions {
     pub contact: Option<Endpoint>,
     /// The secrets for a new cluster.
     pub init_token: Option<InitToken>,
+    /// The OpenID Connect providers, which the caller may change while the master runs.
+    pub oidc: Arc<OidcAuthenticator>,
 }
 
 /// The configuration of a master. On a restart, the cluster, name and IPv4 CIDRs come from the data directory, and so

@@ -140,6 +140,7 @@ impl Master {
             recovery: &recovery,
             secrets: &secrets,
             links: &links,
+            oidc: &options.oidc,
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
         let (handler, serving) = assembly.build(&tasks, &shutdown)?;

@@ -1,4 +1,4 @@
-//! Credentials (ServiceAccount tokens, certificates and certificate requests) and encrypted Secrets.
+//! Credentials (tokens, certificates and certificate requests) and encrypted Secrets.
 #![cfg_attr(not(test), no_main)]
 
 mod authn;
@@ -19,12 +19,13 @@ fn secret(bytes: &[u8]) {
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((choice, rest)) = bytes.split_first() else { return };
-    match choice % 6 {
+    match choice % 7 {
         0 => authn::token(&String::from_utf8_lossy(rest)),
         1 => authn::claims(rest),
         2 => authn::certificate(rest),
         3 => pki::corrupted_request(rest),
         4 => secret(rest),
+        5 => fuzzing::sign_in(&String::from_utf8_lossy(rest)),
         _ => pki::request(rest),
     }
 });

@@ -64,6 +64,7 @@ pub(super) fn all(releases: &[String]) -> Vec<CheckStep> {
     let mut steps = vec![
         step("exports", Action::OnSource("exports")),
         step("firewalls", Action::OnSource("firewalls --yes")),
+        step("tokens", Action::OnSource("tokens")),
         step("scenarios", Action::Scenarios),
         step("conformance", Action::OnBinary("conformance".to_owned())),
         step("runtimes", Action::OnBinary("runtimes".to_owned())),

@@ -18,7 +18,7 @@ mod read;
 mod structural;
 mod validate;
 
-pub(crate) use cel::escape;
+pub use cel::escape;
 pub use definition::check;
 pub use names::{Names, establish, terminate};
 use serde_json::Value;

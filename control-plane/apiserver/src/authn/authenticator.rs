@@ -71,6 +71,9 @@ impl Authenticator {
     /// Returns the anonymous user if it is authorized for the request, which requires a role bound to
     /// `system:unauthenticated`.
     pub fn anonymous(&self, info: &RequestInfo, headers: &HeaderMap) -> Option<Arc<User>> {
+        if !self.tokens.oidc.allows_anonymous(&info.path) {
+            return None;
+        }
         let user = User::anonymous();
         let acts_as_itself = matches!(ImpersonatedUser::read(headers), Ok(None));
         let is_allowed = acts_as_itself && self.authorizer.authorize(&Attributes::of(&user, info)) == Decision::Allow;
@@ -100,7 +103,7 @@ impl Authenticator {
     }
 
     async fn authenticate_token(&self, token: &str, extensions: &mut Extensions) -> Result<Arc<User>, Status> {
-        match self.tokens.authenticate_person(token).await? {
+        match self.tokens.authenticate_person(token, self.environment.now()).await? {
             PersonToken::Accepted(user, access) => {
                 if let Some(access) = access {
                     extensions.insert(access);

@@ -13,6 +13,7 @@ use xebec_model::Status;
 use xebec_proto::headers::list_items;
 
 use super::bootstrap_token::{self, BootstrapToken};
+use super::oidc::OidcAuthenticator;
 use super::service_account::verify::TokenError;
 use super::service_account::{ServiceAccountTokens, VerifiedToken};
 use super::users::{UserToken, UserTokens};
@@ -46,6 +47,7 @@ pub struct BearerTokens {
     accounts: ServiceAccountTokens,
     cache: Arc<Cache>,
     users: Option<Arc<UserTokens>>,
+    pub(super) oidc: Arc<OidcAuthenticator>,
 }
 
 /// The result of checking whether a token is a person's.
@@ -84,7 +86,7 @@ impl BearerTokenError {
 impl BearerTokens {
     /// Verifies ServiceAccount tokens with `accounts`, and bootstrap tokens against the Secrets in `cache`.
     pub fn new(accounts: ServiceAccountTokens, cache: Arc<Cache>) -> Self {
-        Self { accounts, cache, users: None }
+        Self { accounts, cache, users: None, oidc: Arc::default() }
     }
 
     /// Also accepts the tokens of `xebec user add`.
@@ -93,15 +95,25 @@ impl BearerTokens {
         Self { users: Some(users), ..self }
     }
 
+    /// Also accepts ID tokens.
+    #[must_use]
+    pub fn with_oidc(self, oidc: Arc<OidcAuthenticator>) -> Self {
+        Self { oidc, ..self }
+    }
+
     /// Verifies the token if it is a person's, which may take a request to another server.
-    pub(crate) async fn authenticate_person(&self, token: &str) -> Result<PersonToken, Status> {
+    pub(crate) async fn authenticate_person(&self, token: &str, now: Timestamp) -> Result<PersonToken, Status> {
         if let Some((users, token)) = self.users.as_ref().zip(UserToken::parse(token)) {
             return Ok(match users.authenticate(&token).await? {
                 Some((user, access)) => PersonToken::Accepted(user, Some(access)),
                 None => PersonToken::Rejected("the user's token is unknown, expired or revoked".to_owned()),
             });
         }
-        Ok(PersonToken::Other)
+        Ok(match self.oidc.authenticate(token, now).await {
+            Some(Ok(user)) => PersonToken::Accepted(user, None),
+            Some(Err(reason)) => PersonToken::Rejected(reason),
+            None => PersonToken::Other,
+        })
     }
 
     /// Returns the first of `audiences` that is the API server's; empty means its own.

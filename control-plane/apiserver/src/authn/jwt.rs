@@ -144,7 +144,7 @@ pub fn key_id(token: &str) -> Option<String> {
     parse::<Header>(token.split_once('.')?.0).ok().map(|header| header.kid)
 }
 
-fn parse<T: DeserializeOwned>(part: &str) -> Result<T, JwtError> {
+pub(super) fn parse<T: DeserializeOwned>(part: &str) -> Result<T, JwtError> {
     let json = URL_SAFE_NO_PAD.decode(part).map_err(|_| JwtError::Malformed)?;
     serde_json::from_slice(&json).map_err(|_| JwtError::Malformed)
 }

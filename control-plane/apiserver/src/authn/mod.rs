@@ -4,6 +4,7 @@
 //!  client certificate (verified by TLS) ─► certificate ─► credentials: bound to its node? ──────────┐
 //!  Authorization: Bearer … ─► bearer ─┬─► service_account: signature, dates, bound objects ─────────┼─► User ─► impersonation
 //!                                     ├─► users: a record in the store ─────────────────────────────┤
+//!                                     ├─► oidc: a provider's keys, claim mappings ──────────────────┤
 //!                                     └─► bootstrap_token: a Secret in kube-system ─────────────────┘
 //! ```
 //!
@@ -17,6 +18,7 @@ pub mod credentials;
 pub mod csr;
 pub mod impersonation;
 pub mod jwt;
+pub mod oidc;
 pub mod service_account;
 pub mod token_secrets;
 pub mod users;

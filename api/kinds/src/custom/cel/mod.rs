@@ -77,7 +77,7 @@ pub(super) fn object_type(root: &Structural, metadata: Type) -> Type {
 
 /// Escapes a field name for use in CEL, or returns `None` if that is impossible. Reserved words are wrapped in double
 /// underscores, and characters not allowed in identifiers are spelled out.
-pub(crate) fn escape(name: &str) -> Option<String> {
+pub fn escape(name: &str) -> Option<String> {
     if matches!(name, "true" | "false") || xebec_cel::RESERVED.contains(&name) {
         return Some(format!("__{name}__"));
     }

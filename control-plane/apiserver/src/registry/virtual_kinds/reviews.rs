@@ -58,7 +58,7 @@ impl Reviewer<'_> {
         let spec = read::<TokenReview>(review)?.spec;
         let token = spec.token.unwrap_or_default();
         let audiences = spec.audiences.unwrap_or_default();
-        let verified = match self.tokens.authenticate_person(&token).await? {
+        let verified = match self.tokens.authenticate_person(&token, self.now).await? {
             PersonToken::Accepted(user, _) => match self.tokens.api_audience(&audiences) {
                 Some(audience) => Ok(VerifiedToken { user, audiences: vec![audience.to_owned()] }),
                 None => Err("the token is only valid for the API server audience".to_owned()),
