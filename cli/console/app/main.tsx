@@ -1,8 +1,9 @@
-// Signs in with the code of the link, and starts the console.
+// Signs in with the code of a link or of the provider, and starts the console.
 
 import { render, type JSX } from "preact";
 import { LocationProvider } from "preact-iso/router";
 import { signInWithLink, token } from "./api/http";
+import { returnFromProvider } from "./api/provider";
 import { Layout } from "./frame/Layout";
 import { SignedOut } from "./frame/SignedOut";
 import { useStore } from "./lib/store";
@@ -19,7 +20,7 @@ function App({ problem }: { problem?: string }): JSX.Element {
 }
 
 async function start(): Promise<void> {
-  render(<App problem={await signInWithLink()} />, document.body);
+  render(<App problem={(await returnFromProvider()) ?? (await signInWithLink())} />, document.body);
 }
 
 // A link that is pasted into an open tab changes only the fragment.

@@ -126,6 +126,14 @@ pub(crate) struct ServerArguments {
     /// AuthenticationConfiguration file, instead of the --oidc flags; changes apply without a restart
     #[arg(long, env = "XEBEC_AUTHENTICATION_CONFIG", value_name = "FILE")]
     pub(crate) authentication_config: Option<PathBuf>,
+    /// Scopes that `xebec login` and the web console request beside `openid` [default: email, profile, groups and
+    /// offline_access, as far as the provider lists them]
+    #[arg(long, env = "XEBEC_LOGIN_SCOPES", value_name = "SCOPE", value_delimiter = ',')]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "yaml::texts")]
+    pub(crate) login_scopes: Vec<String>,
+    /// File with the OpenID Connect client's secret for the web console, if the provider requires one
+    #[arg(long, env = "XEBEC_CONSOLE_CLIENT_SECRET_FILE", value_name = "FILE")]
+    pub(crate) console_client_secret_file: Option<PathBuf>,
     /// Interval between node heartbeats, 1s to 4s; a longer interval saves CPU on the masters when there are thousands
     /// of nodes [default: 1s]
     #[arg(long, env = "XEBEC_NODE_HEARTBEAT_INTERVAL", value_name = "DURATION")]

@@ -53,6 +53,7 @@ pub(crate) use cluster::access::{
     AuthCommand, CanIArguments, CertificateCommand, DecisionArguments, ReconcileArguments, RenewArguments,
     RotateArguments,
 };
+pub(crate) use cluster::login::{LoginArguments, LoginFlow, LoginSettings};
 pub(crate) use cluster::masters::{
     ClusterCommand, RestoreArguments, RoleName, SecretsCommand, SnapshotCommand, SourceArguments, StatusArguments,
     TokenCommand,

@@ -7,6 +7,7 @@
 //! cluster    cluster, certificate, cluster-info, top, cordon, drain, taint, token, user, snapshot, secrets-encryption
 //! debugging  describe, logs, attach, exec, port-forward, proxy, cp, auth, debug, events, why
 //! console    console
+//! login      login
 //! advanced   diff, apply, patch, replace, wait, kustomize
 //! discovery  api-resources, api-versions, explain, version
 //! settings   config, plugin, completion, options, man
@@ -17,12 +18,14 @@
 
 pub(crate) mod advanced;
 pub(crate) mod basic;
+mod browser;
 pub(crate) mod cluster;
 pub(crate) mod console;
 pub(crate) mod debugging;
 pub(crate) mod deploy;
 pub(crate) mod discovery;
 mod files;
+mod login;
 pub(crate) mod machine;
 pub(crate) mod operators;
 mod overrides;

@@ -26,12 +26,13 @@ const FLAGS: [(&str, &str); 5] = [
 ];
 
 pub(super) fn check(settings: &ServerArguments) -> Result<()> {
+    unconfigured(settings)?;
     document(settings)?.map_or(Ok(()), |document| compile(settings, document).map(drop))
 }
 
 /// Does not wait for any provider.
 pub(super) fn start(settings: &ServerArguments) -> Result<Arc<OidcAuthenticator>> {
-    let authenticator = Arc::new(OidcAuthenticator::default());
+    let authenticator = Arc::new(unconfigured(settings)?);
     let Some(document) = document(settings)? else { return Ok(authenticator) };
     apply(&authenticator, settings, document.clone())?;
     // A pipe can be read only once.
@@ -39,6 +40,18 @@ pub(super) fn start(settings: &ServerArguments) -> Result<Arc<OidcAuthenticator>
         tokio::spawn(follow(authenticator.clone(), settings.clone(), document));
     }
     Ok(authenticator)
+}
+
+fn unconfigured(settings: &ServerArguments) -> Result<OidcAuthenticator> {
+    let file = settings.console_client_secret_file.as_ref();
+    ensure!(file.is_none() || settings.console_listen.is_some(), "--console-client-secret-file needs --console-listen");
+    let has_provider = settings.oidc_issuer_url.is_some() || settings.authentication_config.is_some();
+    ensure!(
+        has_provider || (file.is_none() && settings.login_scopes.is_empty()),
+        "--login-scopes and --console-client-secret-file need --oidc-issuer-url or --authentication-config"
+    );
+    let secret = file.map(|path| read("console-client-secret-file", path)).transpose()?;
+    Ok(OidcAuthenticator::new(settings.login_scopes.clone(), secret.map(|secret| secret.trim().to_owned())))
 }
 
 /// A change applies once two reads agree: a half-written file could be valid, and lack its last rules.

@@ -25,6 +25,7 @@ const PATH_KEYS: &[&str] = &[
     "cni-bin-dir",
     "cni-conf-dir",
     "console-cert-file",
+    "console-client-secret-file",
     "console-key-file",
     "containerd-address",
     "containerd-binary",

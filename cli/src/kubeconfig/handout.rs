@@ -21,15 +21,10 @@ pub(crate) struct Handout<'a> {
 }
 
 impl Handout<'_> {
-    /// Returns the name of the cluster, and that of the user and the context. They contain the address, so that the
-    /// files of several clusters can be merged.
-    pub(crate) fn names(&self) -> (&str, String) {
-        let cluster = self.server.trim_start_matches("https://");
-        (cluster, format!("{}@{cluster}", self.user))
-    }
-
     pub(crate) fn print(&self) -> Result<()> {
-        let (cluster_name, name) = self.names();
+        // The names contain the address, so that the files of several clusters can be merged.
+        let cluster_name = self.server.trim_start_matches("https://");
+        let name = format!("{}@{cluster_name}", self.user);
         let cluster = without_nulls([
             ("server", json!(self.server)),
             ("tls-server-name", json!(self.server_name)),

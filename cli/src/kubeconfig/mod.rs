@@ -11,6 +11,7 @@ mod file;
 pub(crate) mod handout;
 mod in_cluster;
 mod locate;
+pub(crate) mod login;
 mod model;
 mod overrides;
 mod plugin;

@@ -111,7 +111,7 @@ fn info(plugin: &ExecConfig, cluster: &Cluster, interactive: bool) -> Value {
 }
 
 /// Returns the cluster information for the plugin, omitting unset fields.
-fn cluster_info(cluster: &Cluster) -> Value {
+pub(super) fn cluster_info(cluster: &Cluster) -> Value {
     let ca = cluster.certificate_authority.as_deref().and_then(|path| std::fs::read(path).ok());
     let ca = cluster.certificate_authority_data.clone().or(ca.map(|bytes| STANDARD.encode(bytes)));
     let config = cluster.extensions.iter().find(|extension| extension.name == EXEC_EXTENSION);

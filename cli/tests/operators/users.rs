@@ -142,3 +142,16 @@ fn nobody_grants_more_than_they_hold_and_a_refusal_leaves_nothing() {
     succeeds(&masters, &lead, "user revoke ann");
     assert_eq!(cells(&succeeds(&masters, &lead, "user list -n shop")).len(), 2);
 }
+
+#[test]
+fn finishing_a_ca_rotation_revokes_all_users() {
+    let masters = start();
+    let admin = admin(&masters);
+    let old = add(&masters, &admin, "old", "jane --role view");
+    succeeds(&masters, &admin, "certificate rotate-authority");
+    succeeds(&masters, &old, "get configmaps");
+    succeeds(&masters, &admin, "certificate rotate-authority --finish");
+    assert_eq!(states(&masters), ["jane view <all> revoked"]);
+    assert_eq!(review(&masters, &old)["authenticated"], Value::Null);
+    succeeds(&masters, &add(&masters, &admin, "new", "jane --role view"), "get configmaps");
+}

@@ -465,6 +465,7 @@ impl Assembly<'_> {
         )
         .merge(levels.router())
         .merge(self.links.router())
+        .merge(super::login_settings::router(self.oidc.clone()))
         .merge(rest::router(state))
     }
 }

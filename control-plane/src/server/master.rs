@@ -144,7 +144,7 @@ impl Master {
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
         let (handler, serving) = assembly.build(&tasks, &shutdown)?;
-        let console = ConsoleAccess { links, handler: handler.clone(), shutdown: shutdown.clone() };
+        let console = ConsoleAccess::new(links, options.oidc.clone(), handler.clone(), shutdown.clone());
         let max_connections = file_descriptors::max_connections(config.max_connections);
         let listener = Listener::new(api, pki.api_server(), handler, max_connections)?;
         tasks.spawn(listener.run(shutdown.clone()));

@@ -17,6 +17,7 @@ pub mod in_flight;
 mod leader;
 pub mod listener;
 mod liveness_relay;
+mod login_settings;
 pub mod master;
 mod master_addresses;
 pub mod master_file;

@@ -104,18 +104,30 @@ test("a session on a master is no API credential, and ends with the token that s
   await expect(page.getByText("Sign in to Xebec")).toBeVisible();
 });
 
-test("revoking a user ends their session and its shell", async ({ page, signIn }, { outputDir }) => {
-  const kubeconfig = `${outputDir}/ella.yaml`;
-  mkdirSync(outputDir, { recursive: true });
-  writeFileSync(kubeconfig, xebec("user add ella --role edit -n harbour"));
-  const { visit } = await signIn("--remote", `--kubeconfig=${kubeconfig}`);
-  await visit(`${STOREFRONT}/shell`);
-  await openShell(page);
-  xebec("user revoke ella");
-  const revoked = Date.now();
-  await page.getByText("Sign in to Xebec").waitFor();
-  console.log(`signed out ${Date.now() - revoked} ms after the revocation`);
-});
+for (const [place, flags] of [
+  ["on localhost", []],
+  ["on a master", ["--remote"]],
+] as const) {
+  test(`${place}: revoking a user closes their shell`, async ({ page, signIn }, { outputDir }) => {
+    const kubeconfig = `${outputDir}/ella.yaml`;
+    mkdirSync(outputDir, { recursive: true });
+    writeFileSync(kubeconfig, xebec("user add ella --role edit -n harbour"));
+    const { visit, origin } = await signIn(...flags, `--kubeconfig=${kubeconfig}`);
+    await visit(`${STOREFRONT}/shell`);
+    const headers = { authorization: `Bearer ${await sessionToken(page)}` };
+    const opening = page.waitForEvent("websocket", (socket) => socket.url().endsWith("/shell"));
+    await openShell(page);
+    const shell = await opening;
+    const start = Date.now();
+    xebec("user revoke ella");
+    await expect.poll(() => shell.isClosed(), { intervals: [20] }).toBe(true);
+    console.log(`the shell closed ${Date.now() - start} ms after \`user revoke\` started`);
+    const status = async () =>
+      (await page.request.get(`${origin}/api/v1/namespaces/harbour/pods`, { headers })).status();
+    await expect.poll(status).toBe(401);
+    if (flags.length > 0) await expect(page.getByText("Sign in to Xebec")).toBeVisible();
+  });
+}
 
 test("the masters reserve the console's port, so that no pod gets its origin", async () => {
   await expect.poll(() => xebec("get endpointslice kubernetes -o jsonpath={.metadata.annotations}")).toContain("6480");

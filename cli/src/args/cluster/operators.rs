@@ -4,7 +4,7 @@ use clap::Subcommand;
 
 use crate::args::{
     ApiResourcesArguments, AuthCommand, CertificateCommand, ClusterInfoArguments, ConfigCommand, DrainArguments,
-    ExplainArguments, NodeSelection, TaintArguments, UserCommand,
+    ExplainArguments, LoginArguments, NodeSelection, TaintArguments, UserCommand,
 };
 
 /// Commands for nodes, access control and API discovery.
@@ -27,6 +27,8 @@ pub(crate) enum OperatorCommand {
     /// Give people a kubeconfig, list them and revoke their access
     #[command(subcommand)]
     User(UserCommand),
+    /// Sign in with the cluster's OpenID Connect provider, for xebec, kubectl and helm
+    Login(LoginArguments),
     /// Display the addresses of the control plane and cluster services
     ClusterInfo(ClusterInfoArguments),
     /// Print the supported API resources

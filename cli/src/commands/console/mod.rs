@@ -14,6 +14,7 @@ mod forward;
 mod live;
 mod log_limit;
 mod operations;
+mod provider;
 mod search;
 mod server;
 mod shell;
@@ -23,7 +24,6 @@ mod usage;
 
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -134,14 +134,8 @@ fn link(origin: &str, code: &str, namespace: &str) -> String {
 
 fn show(link: &str, arguments: &ConsoleArguments) -> Result<()> {
     print::line(link)?;
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let desktop = variable("DISPLAY").or(variable("WAYLAND_DISPLAY")).map(|_| "xdg-open".to_owned());
-    let Some(program) = desktop.or(variable("BROWSER")).filter(|_| !arguments.no_browser) else { return Ok(()) };
-    let mut command = tokio::process::Command::new(&program);
-    // In its own process group, so that Ctrl-C does not close the browser.
-    command.arg(link).process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    if let Err(error) = command.spawn() {
-        print::note(&format!("Cannot run {program} ({error}); open the link in a browser."));
+    if !arguments.no_browser {
+        super::browser::open(link);
     }
     Ok(())
 }

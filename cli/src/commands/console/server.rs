@@ -17,13 +17,15 @@ use xebec_model::{Reason, Status};
 
 use super::sign_in::SignIn;
 use super::socket::Sockets;
-use super::{assets, forward, live, operations, shell};
+use super::{assets, forward, live, operations, provider, shell};
 
 /// Longer than the API's own limit for a write with webhooks.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 /// An operation names at most the 500 nodes of a Window.
 const MAX_ARGUMENT_BYTES: usize = 256 * 1024;
 const MAX_SIGN_IN_BYTES: usize = 1024;
+/// Some providers' codes have several kilobytes.
+const MAX_PROVIDER_STEP_BYTES: usize = 16 * 1024;
 
 /// On every response that does not set its own. Only the page itself may run scripts.
 const DEFAULT_HEADERS: [(&str, &str); 6] = [
@@ -69,6 +71,12 @@ impl Server {
             (&Method::POST, "/console/sign-in") => {
                 let link: Link = read_json(request.into_body(), MAX_SIGN_IN_BYTES).await?;
                 Ok(json_response(&json!({"token": self.sign_in.redeem(&link.code).await?})))
+            }
+            (&Method::POST, "/console/provider") => {
+                let (parts, body) = request.into_parts();
+                let origin = parts.headers.get(ORIGIN).and_then(|origin| origin.to_str().ok()).unwrap_or_default();
+                let step = read_json(body, MAX_PROVIDER_STEP_BYTES).await?;
+                Ok(json_response(&provider::run(&self.sign_in, origin, step).await?))
             }
             (&Method::GET, "/console/live") => self.sockets.accept(request, live::serve).await,
             (&Method::GET, "/console/shell") => self.sockets.accept(request, shell::serve).await,

@@ -8,6 +8,7 @@ use super::cluster::cordon::Schedulability;
 use super::cluster::{certificate, cluster_info, cordon, drain, taint, user};
 use super::debugging::auth;
 use super::discovery::{api_resources, api_versions, explain};
+use super::login;
 use super::settings::config;
 use crate::args::{Connection, OperatorCommand};
 
@@ -20,6 +21,7 @@ pub(crate) async fn run(connection: &Connection, command: OperatorCommand) -> Re
         OperatorCommand::Certificate(command) => certificate::run(connection, command).await,
         OperatorCommand::Auth(command) => return auth::run(connection, command).await,
         OperatorCommand::User(command) => user::run(connection, command).await,
+        OperatorCommand::Login(arguments) => login::run(connection, arguments).await,
         OperatorCommand::ClusterInfo(arguments) => cluster_info::run(connection, &arguments).await,
         OperatorCommand::ApiResources(arguments) => api_resources::run(connection, arguments).await,
         OperatorCommand::ApiVersions => api_versions::run(connection).await,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use xebec_apiserver::authn::User;
 use xebec_apiserver::authn::certificate::{ClientCertificate, KeyHash};
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Credential {
     certificate: Option<Certificate>,
     /// The bearer token and impersonation.
@@ -49,6 +49,10 @@ impl Credential {
         }
         let is_present = certificate.is_some() || request.headers.contains_key(AUTHORIZATION);
         is_present.then_some(Credential { certificate, headers })
+    }
+
+    pub(super) fn bearer(token: &str) -> Credential {
+        Credential { certificate: None, headers: vec![(AUTHORIZATION.to_string(), format!("Bearer {token}"))] }
     }
 
     pub(super) fn add_to(&self, request: &mut Request) {

@@ -5,10 +5,12 @@
 //! xebec console --remote ─ POST /console/links on the API ─► one-time code ─ browser ─► session token
 //! ```
 //!
-//! A session holds the credential that asked for its link. Each request presents that credential to the request handler,
-//! so a session has no rights beyond it and does not outlive it. The API's own port accepts no session token.
+//! A session holds the credential that asked for its link, or the tokens from a sign-in at the provider. Each request
+//! presents that credential to the request handler, so a session has no rights beyond it and does not outlive it.
+//! The API's own port accepts no session token.
 
 mod credential;
+mod provider;
 mod sessions;
 
 use std::sync::{Arc, OnceLock};
@@ -21,16 +23,18 @@ use axum::routing::post;
 use credential::Credential;
 use http::{Extensions, header};
 use jiff::Timestamp;
+pub use provider::ProviderSignIn;
 use serde_json::json;
 use sessions::Sessions;
 use tokio_util::sync::CancellationToken;
+use xebec_apiserver::authn::oidc::OidcAuthenticator;
 use xebec_apiserver::authn::{Impersonator, User};
 use xebec_apiserver::request::RemoteAddress;
 use xebec_model::{Reason, Status};
 use xebec_store::Store;
 
 use super::listener::connection_limits::ConnectionUser;
-use super::request_handler::{RequestHandler, error_response};
+use super::request_handler::{RequestHandler, error_response, is_grpc};
 
 /// The API path that answers a POST with `{"code": …, "port": …, "url": …}`.
 pub const LINKS_PATH: &str = "/console/links";
@@ -81,11 +85,25 @@ impl LinkIssuer {
 #[derive(Clone)]
 pub struct ConsoleAccess {
     pub(super) links: LinkIssuer,
-    pub(super) handler: RequestHandler,
-    pub(super) shutdown: CancellationToken,
+    provider: ProviderSignIn,
+    handler: RequestHandler,
+    shutdown: CancellationToken,
 }
 
 impl ConsoleAccess {
+    pub(super) fn new(
+        links: LinkIssuer,
+        oidc: Arc<OidcAuthenticator>,
+        handler: RequestHandler,
+        shutdown: CancellationToken,
+    ) -> Self {
+        Self { provider: ProviderSignIn::new(oidc, links.sessions.clone()), links, handler, shutdown }
+    }
+
+    pub fn provider(&self) -> &ProviderSignIn {
+        &self.provider
+    }
+
     /// Exchanges the code of a link for a session token, once.
     pub async fn sign_in(&self, code: &str) -> Result<String, Status> {
         self.links.sessions.redeem(code, Timestamp::now()).await
@@ -102,21 +120,22 @@ impl ConsoleAccess {
         if self.shutdown.is_cancelled() {
             return Err(Status::service_unavailable("this master is stopping"));
         }
-        let credential = self.links.sessions.credential(token, Timestamp::now()).await?;
+        let credential = self.provider.credential(token).await?;
         let mut check = Request::new(Body::empty());
         credential.add_to(&mut check);
         if let Some(connection) = extensions.get::<ConnectionUser>() {
             check.extensions_mut().insert(connection.clone());
         }
         self.handler.authenticate(&mut check).await?;
-        Ok(ConsoleCaller { handler: self.handler.clone(), credential, from: extensions.get().copied() })
+        Ok(ConsoleCaller { access: self.clone(), token: token.to_owned(), from: extensions.get().copied() })
     }
 }
 
 /// Sends REST and gRPC requests to this master with one session's credential.
 pub struct ConsoleCaller {
-    handler: RequestHandler,
-    credential: Credential,
+    access: ConsoleAccess,
+    /// Not the credential itself: a WebSocket outlives an ID token.
+    token: String,
     from: Option<RemoteAddress>,
 }
 
@@ -124,10 +143,13 @@ impl ConsoleCaller {
     /// The request must carry no credential of its own.
     pub async fn send(&self, request: http::Request<tonic::body::Body>) -> http::Response<tonic::body::Body> {
         let mut request = request.map(Body::new);
-        self.credential.add_to(&mut request);
+        match self.access.provider.credential(&self.token).await {
+            Ok(credential) => credential.add_to(&mut request),
+            Err(status) => return error_response(is_grpc(&request), &status).map(tonic::body::Body::new),
+        }
         if let Some(from) = self.from {
             request.extensions_mut().insert(from);
         }
-        self.handler.handle(request).await.map(tonic::body::Body::new)
+        self.access.handler.handle(request).await.map(tonic::body::Body::new)
     }
 }

@@ -16,6 +16,7 @@ use axum::http::{Extensions, HeaderValue, Method, Request, Response, StatusCode,
 use revocation::{ACCESS_ENDED, Ending};
 use tower::ServiceExt;
 use xebec_apiserver::audit::Auditor;
+use xebec_apiserver::authn::oidc::LOGIN_SETTINGS_PATH;
 use xebec_apiserver::authn::{Authenticator, Impersonator, User};
 use xebec_apiserver::flow_control::{Classification, Fairness};
 use xebec_apiserver::metrics::RequestMetrics;
@@ -27,7 +28,7 @@ use super::listener::connection_limits::ConnectionUser;
 use super::slow_clients::SlowClientMonitor;
 
 /// The paths that unauthenticated clients may call, regardless of RBAC.
-const PUBLIC_PATHS: [&str; 4] = ["/healthz", "/livez", "/readyz", "/version"];
+const PUBLIC_PATHS: [&str; 5] = ["/healthz", "/livez", "/readyz", "/version", LOGIN_SETTINGS_PATH];
 const JOIN_PATH: &str = "/xebec.v1.Bootstrap/Join";
 const FLOW_SCHEMA: header::HeaderName = header::HeaderName::from_static("x-kubernetes-pf-flowschema-uid");
 const PRIORITY_LEVEL: header::HeaderName = header::HeaderName::from_static("x-kubernetes-pf-prioritylevel-uid");
@@ -247,7 +248,7 @@ fn class(request: &Request<Body>, line: Option<&RequestLine>) -> RequestClass {
     }
 }
 
-fn is_grpc(request: &Request<Body>) -> bool {
+pub(super) fn is_grpc(request: &Request<Body>) -> bool {
     let content_type = request.headers().get(header::CONTENT_TYPE);
     content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }

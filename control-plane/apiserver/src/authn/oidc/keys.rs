@@ -10,7 +10,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::provider::{Provider, ProviderError};
+use super::provider::{Discovery, Provider, ProviderError};
 use super::token::{PublicKey, UnverifiedToken};
 
 /// How long a key that the provider has withdrawn may still be accepted.
@@ -41,6 +41,8 @@ struct Fetched {
 #[derive(Default)]
 struct KeySet {
     keys: Vec<PublicKey>,
+    /// The document that led to them.
+    discovery: Option<Arc<Discovery>>,
     /// Hashes of the tokens that these keys have signed. A signature costs more to verify than most requests to serve.
     verified: Mutex<BTreeSet<[u8; 32]>>,
 }
@@ -54,6 +56,14 @@ impl KeyCache {
     pub(super) fn start(&self) {
         let task = keep_current(self.provider.clone(), self.fetched.clone(), self.wanted.clone());
         self.task.get_or_init(|| AbortOnDropHandle::new(tokio::spawn(task)));
+    }
+
+    pub(super) fn discovery(&self) -> Result<Arc<Discovery>, ProviderError> {
+        let fetched = self.fetched.borrow();
+        fetched.keys.discovery.clone().ok_or_else(|| ProviderError::Request {
+            url: self.provider.issuer.clone(),
+            reason: fetched.error.clone().unwrap_or_else(|| "no response yet".to_owned()),
+        })
     }
 
     pub(super) async fn verify(&self, token: &UnverifiedToken<'_>) -> Result<(), String> {
@@ -131,6 +141,8 @@ async fn fetch(provider: &Provider) -> Result<KeySet, ProviderError> {
     struct Published {
         keys: Vec<serde_json::Value>,
     }
-    let published: Published = provider.get(&provider.discover().await?.jwks_uri).await?;
-    Ok(KeySet { keys: published.keys.iter().filter_map(PublicKey::read).collect(), verified: Mutex::default() })
+    let discovery = provider.discover().await?;
+    let published: Published = provider.get(&discovery.jwks_uri).await?;
+    let keys = published.keys.iter().filter_map(PublicKey::read).collect();
+    Ok(KeySet { keys, discovery: Some(Arc::new(discovery)), verified: Mutex::default() })
 }

@@ -7,6 +7,7 @@
 //!
 //! Each issuer has a task that fetches its keys. Only a token with an unknown key ever waits for that task.
 
+mod client;
 mod config;
 mod expression;
 mod keys;
@@ -20,6 +21,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+pub use client::{Attempt, ClientSettings, OidcClient, Tokens};
 pub use config::{AuthenticationConfig, ConfigError};
 use jiff::Timestamp;
 pub use provider::ProviderError;
@@ -28,13 +30,23 @@ pub(crate) use token::UnverifiedToken;
 
 use super::User;
 
+/// The public API path of the [`ClientSettings`].
+pub const LOGIN_SETTINGS_PATH: &str = "/.well-known/xebec-login";
+
 /// Verifies ID tokens. By default it has no issuers.
 #[derive(Default)]
 pub struct OidcAuthenticator {
     config: ArcSwap<AuthenticationConfig>,
+    scopes: Vec<String>,
+    client_secret: Option<String>,
 }
 
 impl OidcAuthenticator {
+    /// The arguments are those of the [`ClientSettings`].
+    pub fn new(scopes: Vec<String>, client_secret: Option<String>) -> Self {
+        Self { config: ArcSwap::default(), scopes, client_secret }
+    }
+
     /// Applies from the next request on, and must be called on a runtime. An unchanged provider keeps its keys, because
     /// it may be down.
     pub fn configure(&self, mut config: AuthenticationConfig) {
@@ -49,7 +61,7 @@ impl OidcAuthenticator {
     }
 
     /// Returns `None` unless the token names a configured issuer, and else the user or the reason for the rejection.
-    pub(crate) async fn authenticate(&self, token: &str, now: Timestamp) -> Option<Result<User, String>> {
+    pub async fn authenticate(&self, token: &str, now: Timestamp) -> Option<Result<User, String>> {
         if self.config.load().issuers.is_empty() {
             return None;
         }
@@ -66,6 +78,29 @@ impl OidcAuthenticator {
                 .inspect_err(|reason| tracing::info!(subject, reason, "rejected ID token"))
         };
         Some(verify.await)
+    }
+
+    /// People sign in at the first issuer, with its first audience as the client.
+    pub fn client_settings(&self) -> Option<ClientSettings> {
+        self.config.load().issuers.first().map(|issuer| self.settings_for(issuer))
+    }
+
+    /// Returns a client with those settings. Sends no request.
+    pub fn client(&self) -> Result<OidcClient, ProviderError> {
+        let config = self.config.load();
+        let issuer = config.issuers.first().ok_or_else(|| ProviderError::Invalid("no provider is set".to_owned()))?;
+        let discovery = issuer.keys.discovery()?;
+        Ok(OidcClient { settings: self.settings_for(issuer), provider: issuer.keys.provider.clone(), discovery })
+    }
+
+    fn settings_for(&self, issuer: &config::Issuer) -> ClientSettings {
+        ClientSettings {
+            issuer: issuer.keys.provider.issuer.clone(),
+            client_id: issuer.audiences.first().cloned().unwrap_or_default(),
+            certificate_authority: provider::only_certificates(&issuer.keys.provider.ca),
+            scopes: self.scopes.clone(),
+            client_secret: self.client_secret.clone(),
+        }
     }
 
     pub(super) fn allows_anonymous(&self, path: &str) -> bool {

@@ -49,6 +49,12 @@ pub(super) struct Provider {
 pub(super) struct Discovery {
     issuer: String,
     pub(super) jwks_uri: Url,
+    pub(super) authorization_endpoint: Option<String>,
+    pub(super) token_endpoint: Option<String>,
+    pub(super) device_authorization_endpoint: Option<String>,
+    pub(super) revocation_endpoint: Option<String>,
+    pub(super) scopes_supported: Option<Vec<String>>,
+    pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
 impl Provider {
@@ -100,6 +106,13 @@ impl Provider {
         let body = body.map_err(|error| ProviderError::request(&url, &*error))?;
         Ok(http::Response::from_parts(parts, body.to_bytes().into()))
     }
+}
+
+/// The file of a self-signed certificate may hold its key too, which must not be published.
+pub(super) fn only_certificates(pem: &str) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    let contents = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split('-').next());
+    contents.map(|content| format!("{BEGIN}{content}-----END CERTIFICATE-----\n")).collect()
 }
 
 pub(super) fn plain_https_url(text: &str) -> Result<Url, &'static str> {

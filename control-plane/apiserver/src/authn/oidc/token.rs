@@ -5,7 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey};
 use p521::ecdsa::signature::Verifier;
@@ -72,8 +72,14 @@ impl<'a> UnverifiedToken<'a> {
         self.time("iat").map(drop)
     }
 
+    /// How long a token that was just issued remains valid. `iat` corrects for a local clock that is behind.
+    pub(super) fn lifetime(&self, now: Timestamp) -> Option<SignedDuration> {
+        let start = self.time("iat").ok()?.unwrap_or_default().max(now.as_duration().as_secs_f64());
+        SignedDuration::try_from_secs_f64(self.time("exp").ok()?? - start).ok().filter(SignedDuration::is_positive)
+    }
+
     /// Returns seconds since 1970. Some providers quote the number.
-    pub(super) fn time(&self, claim: &str) -> Result<Option<f64>, String> {
+    fn time(&self, claim: &str) -> Result<Option<f64>, String> {
         let seconds = match &self.claims[claim] {
             Value::Null => return Ok(None),
             Value::String(text) => serde_json::from_str(text).ok(),
