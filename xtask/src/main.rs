@@ -29,7 +29,6 @@ mod package;
 mod programs;
 mod runtimes;
 mod sim;
-mod tokens;
 mod upgrade;
 
 mod check;
@@ -205,7 +204,7 @@ fn run(command: Command) -> Result<()> {
         Command::Vm(options) => vm::run(&options),
         Command::ReleaseCheck(options) => release_check::run(&options),
         Command::Exports => exports::run(),
-        Command::Tokens => tokens::run(),
+        Command::Tokens => compatibility::tokens::run(),
         Command::Codegen => codegen::run(),
         Command::Compatibility { peer: true } => compatibility::compare_with_kube_apiserver(),
         Command::Compatibility { peer: false } => compatibility::run(),

@@ -140,7 +140,7 @@ fn nobody_grants_more_than_they_hold_and_a_refusal_leaves_nothing() {
     }
     assert_eq!(states(&masters), ["ann edit shop valid", "lead admin shop valid", "root cluster-admin <all> valid"]);
     succeeds(&masters, &lead, "user revoke ann");
-    assert_eq!(cells(&succeeds(&masters, &lead, "user list -n shop")).len(), 2);
+    assert_eq!(succeeds(&masters, &lead, "user list -n shop -o name"), "lead\n");
 }
 
 #[test]

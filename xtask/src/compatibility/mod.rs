@@ -2,6 +2,7 @@
 //! client, which is generated from the OpenAPI spec), and those exercised by the client and contract tests.
 
 mod kubectl;
+pub(crate) mod tokens;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

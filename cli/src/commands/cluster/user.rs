@@ -50,6 +50,9 @@ async fn list(session: &Session, namespace: String, output: Output) -> Result<()
         let users: Vec<Value> = users.iter().map(document).collect();
         return print::out(&print::document(&json!({ "users": users }), output)?);
     }
+    if matches!(output, Output::Name) {
+        return print::out(&users.iter().map(|user| format!("{}\n", print::escape(&user.name))).collect::<String>());
+    }
     let or = |text: String, empty: &str| if text.is_empty() { empty.to_owned() } else { text };
     let mut table = Table::new(&["NAME", "ROLE", "NAMESPACE", "STATE", "LAST USED", "EXPIRES", "ADDED BY"]);
     for user in users {

@@ -108,6 +108,9 @@ impl OidcAuthenticator {
     }
 }
 
+/// The configuration and the keys are only ever replaced whole. Exported types that hold an authenticator rely on this.
+impl std::panic::RefUnwindSafe for OidcAuthenticator {}
+
 impl fmt::Debug for OidcAuthenticator {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("OidcAuthenticator").finish_non_exhaustive()
