@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use xebec_apiserver::outbound::web::is_loopback;
+use xebec_model::value::drop_nulls;
 
 use crate::args::Output;
 use crate::print;
@@ -25,17 +26,13 @@ impl Handout<'_> {
         // The names contain the address, so that the files of several clusters can be merged.
         let cluster_name = self.server.trim_start_matches("https://");
         let name = format!("{}@{cluster_name}", self.user);
-        let cluster = without_nulls([
-            ("server", json!(self.server)),
-            ("tls-server-name", json!(self.server_name)),
-            ("certificate-authority-data", json!(self.ca.map(|ca| STANDARD.encode(ca)))),
-        ]);
-        let context = without_nulls([
-            ("cluster", json!(cluster_name)),
-            ("user", json!(name)),
-            ("namespace", json!(self.namespace)),
-        ]);
-        let config = json!({
+        let cluster = json!({
+            "server": self.server,
+            "tls-server-name": self.server_name,
+            "certificate-authority-data": self.ca.map(|ca| STANDARD.encode(ca)),
+        });
+        let context = json!({"cluster": cluster_name, "user": name, "namespace": self.namespace});
+        let mut config = json!({
             "apiVersion": "v1",
             "kind": "Config",
             "clusters": [{"name": cluster_name, "cluster": cluster}],
@@ -43,14 +40,11 @@ impl Handout<'_> {
             "contexts": [{"name": name, "context": context}],
             "current-context": name,
         });
+        drop_nulls(&mut config);
         print::out(&print::document(&config, Output::Yaml)?)?;
         if self.server.parse().is_ok_and(|url| is_loopback(&url)) {
             print::note(&format!("Warning: {} works only on this machine; edit `server` for another.", self.server));
         }
         Ok(())
     }
-}
-
-fn without_nulls<const N: usize>(fields: [(&str, Value); N]) -> Value {
-    fields.into_iter().filter(|(_, value)| !value.is_null()).collect()
 }

@@ -1,4 +1,4 @@
-//! Tells `xebec login`, which has no credential yet, at which provider people sign in.
+//! Publishes the provider's client settings for `xebec login`, which has no credential yet.
 
 use std::sync::Arc;
 

@@ -19,6 +19,7 @@ use xebec_apiserver::authn::users::{StoredUser, UserRecord};
 use xebec_apiserver::authz::Authorizer;
 use xebec_apiserver::authz::cluster::{Access, GROUP, require};
 use xebec_apiserver::backend::store_status;
+use xebec_apiserver::environment::rfc3339;
 use xebec_apiserver::registry::Registry;
 use xebec_apiserver::request::{RequestContext, RequestInfo, WriteOptions};
 use xebec_kinds::kinds::{CLUSTER_ROLE, CLUSTER_ROLE_BINDING, ROLE_BINDING};
@@ -215,7 +216,6 @@ fn audit<T>(request: &Request<T>, verb: &'static str, namespace: Option<&str>, n
 }
 
 fn message(user: &UserRecord, now: Timestamp) -> ManagedUser {
-    let time = |time: Timestamp| format!("{time:.0}");
     let state = if user.is_revoked() {
         "revoked"
     } else if user.is_valid(now) {
@@ -227,10 +227,10 @@ fn message(user: &UserRecord, now: Timestamp) -> ManagedUser {
         name: user.name.clone(),
         role: user.role.clone(),
         namespace: user.namespace.clone().unwrap_or_default(),
-        created: time(user.created),
+        created: rfc3339(user.created),
         created_by: user.created_by.clone(),
-        expires: time(user.expires),
-        last_used: user.last_used.map(time).unwrap_or_default(),
+        expires: rfc3339(user.expires),
+        last_used: user.last_used.map(rfc3339).unwrap_or_default(),
         state: state.to_owned(),
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
+use xebec_model::value::drop_nulls;
 
 use super::keys::KeyCache;
 use super::mapping::{ClaimMappings, ClaimRule, Mapping, UserRule};
@@ -111,7 +112,7 @@ impl AuthenticationConfig {
     /// Sends no request. Tokens may be signed with `algorithms`, and no provider may have a name of `service_accounts`.
     pub fn read(mut document: Value, algorithms: Vec<String>, service_accounts: &Issuers) -> Result<Self, ConfigError> {
         require(document.is_object(), "kind", &format!("must be {KIND}"))?;
-        remove_nulls(&mut document);
+        drop_nulls(&mut document);
         let Document { api_version, kind, jwt, anonymous } = serde_path_to_error::deserialize(document)
             .map_err(|error| ConfigError::new(&error.path().to_string(), error.inner()))?;
         require(kind == KIND, "kind", &format!("must be {KIND}"))?;
@@ -163,21 +164,5 @@ impl IssuerFields {
         require(is_direct, "egressSelectorType", "is not supported; remove it, and masters connect directly")?;
         Provider::new(&self.url, discovery_url, &self.certificate_authority)
             .map_err(|error| ConfigError::new("certificateAuthority", error))
-    }
-}
-
-/// A YAML key without a value means the same as no key.
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Object(fields) => fields.retain(|_, field| {
-            remove_nulls(field);
-            !field.is_null()
-        }),
-        Value::Array(items) => {
-            for item in items {
-                remove_nulls(item);
-            }
-        }
-        _ => {}
     }
 }

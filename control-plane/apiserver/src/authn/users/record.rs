@@ -20,7 +20,7 @@ const TOKEN_PREFIX: &str = "XBU1-";
 #[non_exhaustive]
 pub struct UserRecord {
     pub name: String,
-    /// Tells the user from an earlier one of the same name.
+    /// Distinguishes the user from an earlier one of the same name.
     pub uid: String,
     /// The ClusterRole that was bound.
     pub role: String,

@@ -68,11 +68,7 @@ impl VirtualKinds {
             tokens: &self.tokens,
             now: self.environment.now(),
         };
-        review["status"] = if target.kind == &TOKEN_REVIEW {
-            reviewer.token(&review).await?
-        } else {
-            reviewer.evaluate(target.kind, &review, &cx.user)?
-        };
+        review["status"] = reviewer.evaluate(target.kind, &review, &cx.user).await?;
         Ok(Stored { object: Object::from_value(review)?, revision: 0 })
     }
 }

@@ -27,8 +27,8 @@ pub(super) struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
-    /// Returns the status of a valid review of this kind, other than a TokenReview, submitted by `user`.
-    pub(super) fn evaluate(&self, kind: &Kind, review: &Value, user: &User) -> Result<Value, Status> {
+    /// Returns the status of a valid review of this kind, submitted by `user`.
+    pub(super) async fn evaluate(&self, kind: &Kind, review: &Value, user: &User) -> Result<Value, Status> {
         match kind.kind {
             "SelfSubjectReview" => Ok(json!({"userInfo": user_info(user)})),
             "SelfSubjectAccessReview" => {
@@ -43,6 +43,7 @@ impl Reviewer<'_> {
                 let namespace = review["spec"]["namespace"].as_str().unwrap_or_default();
                 Ok(rules(&self.authorizer.rules(user, namespace)))
             }
+            "TokenReview" => self.token(review).await,
             other => Err(Status::internal(format!("unsupported review kind {other}"))),
         }
     }
@@ -53,8 +54,7 @@ impl Reviewer<'_> {
         Ok(access.authorize(&subject, self.authorizer))
     }
 
-    /// Returns the status of a valid TokenReview.
-    pub(super) async fn token(&self, review: &Value) -> Result<Value, Status> {
+    async fn token(&self, review: &Value) -> Result<Value, Status> {
         let spec = read::<TokenReview>(review)?.spec;
         let token = spec.token.unwrap_or_default();
         let audiences = spec.audiences.unwrap_or_default();
@@ -161,6 +161,7 @@ fn path_rule(rule: &PolicyRule) -> Value {
 mod tests {
     use std::sync::Arc;
 
+    use futures::FutureExt;
     use xebec_kinds::kinds;
 
     use super::*;
@@ -172,7 +173,7 @@ mod tests {
         let cache = Cache::new(Limits::default());
         let union = Union::new(cache.clone(), Arc::new(Rbac::new(cache.clone())));
         let reviewer = Reviewer { authorizer: &union, tokens: &tokens(cache), now: Timestamp::UNIX_EPOCH };
-        reviewer.evaluate(kind, &json!({"metadata": {}, "spec": spec}), user).unwrap()
+        reviewer.evaluate(kind, &json!({"metadata": {}, "spec": spec}), user).now_or_never().unwrap().unwrap()
     }
 
     fn jane() -> User {
