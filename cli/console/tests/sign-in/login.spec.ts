@@ -1,5 +1,6 @@
 // `xebec login`, alone and as the exec plugin of the real kubectl.
 
+import { hash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { expect } from "@playwright/test";
 import { button, variable } from "../support";
@@ -105,6 +106,8 @@ test("the device flow works with a client secret, and keeps other contexts", asy
     await button(page, "Continue").click();
     await enterPassword(page, name);
     await login.succeeds();
+    const challenge = hash("sha256", issuer.parameters.code_verifier ?? "", "base64url");
+    expect(issuer.parameters).toMatchObject({ code_challenge: challenge, code_challenge_method: "S256" });
     moveToPast(servers, "refresh_at", "expires");
     expect(await kubectl(servers, WHOAMI).succeeds()).toBe(`${name}@example.com`);
   }

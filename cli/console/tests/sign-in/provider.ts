@@ -32,6 +32,8 @@ export class Issuer {
   readonly disabledAccounts = new Set<string>();
   /** The paths requested, and the type or error of each grant. */
   readonly events: string[] = [];
+  /** The last value of each parameter of a successful device authorization or grant. */
+  readonly parameters: Record<string, string> = {};
   private readonly server: Server;
   private handle?: ReturnType<Provider["callback"]>;
 
@@ -75,6 +77,8 @@ export class Issuer {
     });
     provider.on("grant.success", ({ oidc }) => this.events.push(String(oidc.params?.grant_type)));
     provider.on("grant.error", (_, { error }) => this.events.push(error));
+    provider.on("device_authorization.success", ({ oidc }) => Object.assign(this.parameters, oidc.body));
+    provider.on("grant.success", ({ oidc }) => Object.assign(this.parameters, oidc.body));
     this.handle = provider.callback();
   }
 

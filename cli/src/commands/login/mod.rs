@@ -49,7 +49,10 @@ async fn log_in(connection: &Connection, client: ClientSettings, arguments: &Log
     let file = TokenFile::of(&client)?;
     let tokens = flows::sign_in(client, arguments).await?;
     let name = user_name(connection, &tokens).await;
-    let name = name.context("you signed in, but the cluster did not accept the token; see the master's log")?;
+    let name = name.context(
+        "you signed in, but the cluster did not accept the token; check the master's log, and its \
+         --oidc-client-id and --oidc-signing-algs",
+    )?;
     let _lock = file.lock().await?;
     file.write(&tokens)?;
     let args = settings::plugin_args(&arguments.settings);

@@ -122,12 +122,21 @@ impl OidcClient {
         let url = endpoint("device_authorization_endpoint", &self.discovery.device_authorization_endpoint)?;
         let client = self.oauth().set_token_uri(self.token_url()?);
         let client = client.set_device_authorization_url(DeviceAuthorizationUrl::from_url(url));
-        let started = client.exchange_device_code().add_scopes(self.scopes()).request_async(&self.provider).await;
+        // Keycloak requires PKCE here too if the client enforces it. Providers must ignore unknown parameters.
+        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
+        let started = client
+            .exchange_device_code()
+            .add_scopes(self.scopes())
+            .add_extra_param("code_challenge", challenge.as_str())
+            .add_extra_param("code_challenge_method", challenge.method().as_str())
+            .request_async(&self.provider)
+            .await;
         let started: StandardDeviceAuthorizationResponse = started.map_err(failure)?;
         let complete = started.verification_uri_complete().map(|url| url.secret());
         show(complete.unwrap_or(started.verification_uri()), started.user_code().secret());
         let pause = |interval: Duration| tokio::time::sleep(interval.max(Duration::from_secs(1)));
-        let granted = client.exchange_device_access_token(&started).request_async(&self.provider, pause, None).await;
+        let poll = client.exchange_device_access_token(&started).add_extra_param("code_verifier", verifier.secret());
+        let granted = poll.request_async(&self.provider, pause, None).await;
         Tokens::read(&granted.map_err(failure)?, Timestamp::now())
     }
 
