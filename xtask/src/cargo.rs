@@ -38,6 +38,11 @@ pub(crate) fn lints() -> Result<()> {
     step("simulation lints", &["clippy", "--workspace", "--test", "sim", "--", "-D", "warnings"])
 }
 
+/// Lints the binary as users build it: `--workspace` and test targets enable features that an installation lacks.
+pub(crate) fn product_lints() -> Result<()> {
+    step("product lints", &["clippy", "--package", "xebec", "--", "-D", "warnings"])
+}
+
 /// Builds the documentation, treating broken links as errors.
 pub(crate) fn documentation() -> Result<()> {
     run("documentation", &["doc", "--workspace", "--no-deps", "--quiet"], &[("RUSTDOCFLAGS", "-D warnings")])

@@ -247,17 +247,14 @@ fn verify() -> Result<()> {
     tests::run()
 }
 
-/// Runs all checks that need no cluster, cheapest first.
+/// Runs the checks that precede the tests, cheapest first.
 fn check() -> Result<()> {
     cargo::step("format", &["fmt", "--all", "--check"])?;
     tidy::run()?;
     deny::run()?;
     book::run()?;
     console::check()?;
-    // The binary as users build it: `--workspace` and test targets enable features that an installation lacks.
-    cargo::step("product lints", &["clippy", "--package", "xebec", "--", "-D", "warnings"])?;
     cargo::lints()?;
-    cargo::documentation()?;
     tests::build()
 }
 

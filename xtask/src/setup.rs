@@ -105,7 +105,7 @@ pub(crate) fn for_release_check(yes: bool) -> Result<()> {
 }
 
 /// Builds the clients used by the scenarios from the language registries: kubectl, helm and binaries based on client
-/// libraries. CI skips the intermediate kubectl version.
+/// libraries. CI skips the intermediate kubectl version and kube-rs.
 pub(crate) fn clients() -> Result<()> {
     eprintln!("── building the scenario clients into target/clients");
     let started = Instant::now();

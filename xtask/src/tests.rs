@@ -24,8 +24,8 @@ pub(crate) fn build() -> Result<()> {
     cargo::step("build tests", &["test", "--workspace", "--no-run"])
 }
 
-/// Runs all tests and prints the total that passed, because the last output of a step may be from a crate without
-/// tests.
+/// Runs all tests, the product lints and rustdoc. Prints the total that passed, because the last output of a step may
+/// be from a crate without tests.
 pub(crate) fn run() -> Result<()> {
     let members = members()?;
     let other_args = other_test_args(&["--workspace"], &test_targets(&members));
@@ -34,8 +34,10 @@ pub(crate) fn run() -> Result<()> {
         let with_containers = scope.spawn(with_containers);
         let tests = cargo::concurrent_test_step("tests", &other_args, &[]);
         let simulation = sim::tests();
+        // These use the CPU time that the scenarios leave. They come last, because they lock the target directory.
+        let checks = cargo::product_lints().and_then(|()| cargo::documentation()).map(|()| 0);
         let with_containers = with_containers.join().expect("waiting for tests does not panic");
-        combine_results([doc_tests, tests, simulation, with_containers])
+        combine_results([doc_tests, tests, simulation, checks, with_containers])
     })?;
     let summary = format!("Tests that CI may skip:\n{}\n{passed} passed, 0 failed", skip::allowed());
     writeln!(std::io::stdout(), "{summary}").context("print the summary")

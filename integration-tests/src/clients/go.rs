@@ -8,8 +8,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::packaged;
-use crate::artifacts::workspace;
+use super::{packaged, sources};
 
 /// The oldest Go version that can build these releases.
 const MIN_GO_VERSION: (u32, u32) = (1, 25);
@@ -44,10 +43,6 @@ pub(super) fn build_older_kubectl((name, release): KubectlRelease, bin: &Path) -
 fn compile_quickly(module: &Path, release: &str, output: &Path, packages: &[&str]) -> Result<()> {
     let mut command = command(&compiler()?, module, &["build", "-gcflags=all=-l -dwarf=false"], release, output);
     super::run_build_step(command.env("GOGC", "400").args(packages))
-}
-
-fn sources() -> PathBuf {
-    workspace().join("integration-tests/clients")
 }
 
 /// Returns the directory of the Go module for [`RELEASE`].

@@ -21,7 +21,7 @@ use anyhow::{Context, Result, bail, ensure};
 pub use identity::ClientIdentity;
 pub use requests::Requests;
 
-use crate::artifacts::workspace;
+use crate::artifacts::{in_ci, workspace};
 pub use crate::compat::deprecated_clients_aliases::*;
 use crate::wait;
 
@@ -37,7 +37,8 @@ static BUILT: Mutex<Option<Clients>> = Mutex::new(None);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Clients {
-    /// Builds all clients except [`Clients::intermediate_kubectl`]. Up-to-date clients are not rebuilt.
+    /// Builds all clients except [`Clients::intermediate_kubectl`] and, in CI, [`Clients::kube_rs`]. Up-to-date clients
+    /// are not rebuilt.
     pub fn build() -> Result<Clients> {
         let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
         if built.is_none() {
@@ -53,14 +54,23 @@ impl Clients {
     }
 
     fn build_now() -> Result<Clients> {
-        let (sources, dir) = (workspace().join("integration-tests/clients"), dir());
+        let dir = dir();
         let bin = dir.join("bin");
         std::fs::create_dir_all(&bin).with_context(|| format!("create {}", dir.display()))?;
-        python::build(&sources, &dir).context("the Python client")?;
+        python::build(&sources(), &dir).context("the Python client")?;
         go::build(&bin).context("the Go clients")?;
         go::build_older_kubectl(go::KUBECTL_1_28, &bin).context("the oldest kubectl")?;
-        kube_rs::build(&sources, &dir).context("the Rust client")?;
-        Ok(Clients { dir })
+        let clients = Clients { dir };
+        if !in_ci() {
+            clients.kube_rs()?;
+        }
+        Ok(clients)
+    }
+
+    /// Builds the kube-rs client and returns its path.
+    pub fn kube_rs(&self) -> Result<PathBuf> {
+        kube_rs::build(&sources(), &self.dir).context("the Rust client")?;
+        Ok(self.binary("kube-rs"))
     }
 
     /// Builds a kubectl between the oldest and the newest release and returns its name. CI skips it.
@@ -84,6 +94,10 @@ impl Clients {
     pub fn python(&self) -> PathBuf {
         self.dir.join("python/bin/python")
     }
+}
+
+fn sources() -> PathBuf {
+    workspace().join("integration-tests/clients")
 }
 
 /// Returns the build output directory.

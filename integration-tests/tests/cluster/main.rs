@@ -105,8 +105,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "failures::address_lost", run: failures::address_lost::run },
 ];
 
-/// Skipped in CI unless selected by name, because building its kubectl takes minutes.
-const SKIPPED_IN_CI: &str = "clients::kubectl::middle_release";
+/// Skipped in CI unless selected by name, because building their clients takes minutes. The release check runs them.
+const SKIPPED_IN_CI: [&str; 2] = ["clients::kubectl::middle_release", "clients::client_libraries::kube_rs"];
 /// How long to wait for a healthy cluster before each scenario.
 const HEALTHY_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -137,18 +137,26 @@ fn skip_without_root() -> ExitCode {
     if skip::named("cluster", "root").is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
+/// Returns the scenarios that a run without filters omits.
+fn skipped() -> &'static [&'static str] {
+    let is_release_check = std::env::var_os(BINARY_VARIABLE).is_some();
+    if artifacts::in_ci() && !is_release_check { &SKIPPED_IN_CI } else { &[] }
+}
+
 /// Whether a scenario runs. Without filters, all scenarios are selected.
 fn is_selected(scenario: &Scenario, filters: &[String]) -> bool {
     match filters.is_empty() {
-        true => !(artifacts::in_ci() && scenario.name == SKIPPED_IN_CI),
+        true => !skipped().contains(&scenario.name),
         false => filters.iter().any(|word| scenario.name.contains(word.as_str())),
     }
 }
 
 /// Returns the number of failed scenarios.
 fn run_all(filters: &[String]) -> Result<usize> {
-    if filters.is_empty() && artifacts::in_ci() {
-        skip::named(SKIPPED_IN_CI, "time to build a third kubectl")?;
+    if filters.is_empty() {
+        for name in skipped() {
+            skip::named(name, "time to build its client")?;
+        }
     }
     let artifacts = match std::env::var_os(BINARY_VARIABLE) {
         Some(xebec) => Artifacts { xebec: xebec.into(), till: Some(artifacts::till(Profile::Dev)?) },

@@ -33,7 +33,7 @@ fn overwriting_does_not_fill_the_disk() {
         variables: [production_limits(), production_limits(), production_limits()],
         ..ClusterOptions::default()
     });
-    let (wanted, start) = (scheduling::iterations("XEBEC_OVERWRITES", 100_000, 1_000_000), Instant::now());
+    let (wanted, start) = (scheduling::iterations("XEBEC_OVERWRITES", 100_000), Instant::now());
     let should_continue = || std::env::var("XEBEC_OVERWRITES").is_ok() || start.elapsed() < MAX_WRITE_DURATION;
     let (overwrites, largest) = measure_peak_usage(&cluster, || {
         let rounds = (0..wanted / OVERWRITES_PER_ROUND).take_while(|_| should_continue());

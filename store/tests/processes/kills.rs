@@ -17,7 +17,7 @@ const MAX_P99_PAUSE: Duration = Duration::from_secs(5);
 fn sigkill_loses_nothing_acknowledged() {
     let _turn = scheduling::shared();
     let (cluster, ledger) = (Cluster::start(ClusterOptions::default()), Ledger::default());
-    let cycles = scheduling::iterations("XEBEC_KILLS", 30, 200);
+    let cycles = scheduling::iterations("XEBEC_KILLS", 30);
     let mut pauses = Vec::new();
     under_load(&cluster, &ledger, || {
         for cycle in 0..cycles {

@@ -21,7 +21,7 @@ fn power_cuts_lose_nothing_acknowledged() {
     let dirs = [0, 1, 2].map(|at: usize| volumes[at].mount_point().to_owned());
     let (cluster, ledger) =
         (Cluster::start(ClusterOptions { dirs: Some(dirs), ..ClusterOptions::default() }), Ledger::default());
-    let cuts = scheduling::iterations("XEBEC_POWER_CUTS", 9, 50);
+    let cuts = scheduling::iterations("XEBEC_POWER_CUTS", 9);
     under_load(&cluster, &ledger, || {
         for cut in 0..cuts {
             ledger.await_acks(30);

@@ -14,8 +14,7 @@ pub(crate) fn exclusive() -> RwLockWriteGuard<'static, ()> {
     MACHINE.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns a test's iteration count: the value of `variable` if set, else `thorough` in CI and `quick` elsewhere.
-pub(crate) fn iterations(variable: &str, quick: usize, thorough: usize) -> usize {
-    let default = if std::env::var("CI").is_ok_and(|value| value == "true") { thorough } else { quick };
+/// Returns a test's iteration count: the value of `variable` if set, else `default`.
+pub(crate) fn iterations(variable: &str, default: usize) -> usize {
     std::env::var(variable).map_or(default, |text| text.parse().expect("the variable is a number"))
 }

@@ -8,6 +8,10 @@ use xebec_integration_tests::artifacts::{BINARY_VARIABLE, workspace};
 
 use crate::tests::SCENARIO_ARGS;
 
+const STORE_ARGS: [&str; 4] = ["test", "--workspace", "--test", "processes"];
+const STORE_ITERATIONS: [(&str, &str); 3] =
+    [("XEBEC_KILLS", "200"), ("XEBEC_POWER_CUTS", "50"), ("XEBEC_OVERWRITES", "1000000")];
+
 #[derive(Debug)]
 pub(super) struct CheckStep {
     pub(super) name: String,
@@ -18,6 +22,8 @@ pub(super) struct CheckStep {
 enum Action {
     /// An xtask command that tests the working tree.
     OnSource(&'static str),
+    /// The store's process tests, with more iterations than `cargo xtask test` has time for.
+    Store,
     Scenarios,
     /// An xtask command that takes the binary.
     OnBinary(String),
@@ -35,6 +41,11 @@ impl CheckStep {
             Action::OnSource(arguments) => {
                 xtask.args(arguments.split(' '));
                 return Ok(xtask);
+            }
+            Action::Store => {
+                let mut cargo = Command::new("cargo");
+                cargo.args(STORE_ARGS).envs(STORE_ITERATIONS);
+                return Ok(cargo);
             }
             Action::Scenarios => {
                 let mut cargo = Command::new("cargo");
@@ -65,6 +76,7 @@ pub(super) fn all(releases: &[String]) -> Vec<CheckStep> {
         step("exports", Action::OnSource("exports")),
         step("firewalls", Action::OnSource("firewalls --yes")),
         step("tokens", Action::OnSource("tokens")),
+        step("store", Action::Store),
         step("scenarios", Action::Scenarios),
         step("conformance", Action::OnBinary("conformance".to_owned())),
         step("runtimes", Action::OnBinary("runtimes".to_owned())),
@@ -111,7 +123,9 @@ mod tests {
 
     #[test]
     fn every_step_is_a_valid_xtask_command() {
-        for step in all(&releases().unwrap()).iter().filter(|step| !matches!(step.action, Action::Scenarios)) {
+        for step in
+            all(&releases().unwrap()).iter().filter(|step| !matches!(step.action, Action::Store | Action::Scenarios))
+        {
             let command = step.command(Path::new("xebec.deb"), Path::new("xebec")).unwrap();
             let arguments = std::iter::once(command.get_program()).chain(command.get_args());
             if let Err(error) = crate::Arguments::try_parse_from(arguments) {

@@ -15,7 +15,7 @@ pub(crate) fn client_go(cluster: &mut Cluster) -> Result<()> {
 pub(crate) fn kube_rs(cluster: &mut Cluster) -> Result<()> {
     let clients = Clients::build()?;
     let caller = ClientIdentity::new(cluster, &clients, "kube-rs")?;
-    run(&caller.client_for(&clients.binary("kube-rs"))?, &[])
+    run(&caller.client_for(&clients.kube_rs()?)?, &[])
 }
 
 pub(crate) fn python(cluster: &mut Cluster) -> Result<()> {
