@@ -1,6 +1,6 @@
 //! `cargo xtask sim`: runs cluster simulations for longer than CI does, or replays one seed.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::Args;
 
 use crate::cargo;
@@ -35,6 +35,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         variables.iter().map(|(name, value)| (*name, value.as_str())).chain([SEEDED_TOKIO]).collect();
     let cargo_arguments = [TESTS.as_slice(), &["--exact", test, "--include-ignored", "--nocapture"]].concat();
     cargo::filtered_test_step("simulation", &cargo_arguments, &variables).map(drop)
+}
+
+/// Builds the tests with the CPU time that other processes leave. The calling thread keeps the lowest priority.
+pub(crate) fn build_when_idle() -> Result<()> {
+    rustix::process::nice(19).context("lower the thread's priority")?;
+    cargo::step_with_env("build simulation", &[&["test", "--no-run"], &TESTS[1..]].concat(), &[SEEDED_TOKIO])
 }
 
 /// Runs all tests of the simulation, and returns how many passed.

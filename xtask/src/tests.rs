@@ -32,8 +32,9 @@ pub(crate) fn run() -> Result<()> {
     let doc_tests = cargo::concurrent_test_step("doc tests", &["test", "--workspace", "--doc"], &[]);
     let passed = thread::scope(|scope| {
         let with_containers = scope.spawn(with_containers);
+        let simulation = scope.spawn(sim::build_when_idle);
         let tests = cargo::concurrent_test_step("tests", &other_args, &[]);
-        let simulation = sim::tests();
+        let simulation = simulation.join().expect("waiting for cargo does not panic").and_then(|()| sim::tests());
         // These use the CPU time that the scenarios leave. They come last, because they lock the target directory.
         let checks = cargo::product_lints().and_then(|()| cargo::documentation()).map(|()| 0);
         let with_containers = with_containers.join().expect("waiting for tests does not panic");

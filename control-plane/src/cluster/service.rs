@@ -192,7 +192,10 @@ impl Cluster for ClusterService {
 
     type SnapshotStream = ReceiverStream<Result<SnapshotPart, Status>>;
 
-    async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Self::SnapshotStream>, Status> {
+    async fn snapshot(
+        &self,
+        request: Request<SnapshotRequest>,
+    ) -> Result<Response<ReceiverStream<Result<SnapshotPart, Status>>>, Status> {
         let user = require(&*self.authorizer, &request, Access::cluster("create", "snapshots"))?;
         self.store.read_barrier(Instant::now() + REQUEST_TIMEOUT).await.map_err(store_status)?;
         tracing::info!(user = user.name, "exporting cluster state");
@@ -204,7 +207,7 @@ impl Cluster for ClusterService {
     async fn save_snapshot(
         &self,
         request: Request<SaveSnapshotRequest>,
-    ) -> Result<Response<Self::SaveSnapshotStream>, Status> {
+    ) -> Result<Response<ReceiverStream<Result<StoredSnapshot, Status>>>, Status> {
         let user = require(&*self.authorizer, &request, Access::cluster("create", "snapshots"))?;
         tracing::info!(user = user.name, "taking a snapshot");
         Ok(Response::new(self.save_and_upload()))

@@ -32,6 +32,7 @@ fn respond_with_warnings<T>(cx: &RequestContext, result: Result<T, Status>) -> G
 
 #[tonic::async_trait]
 impl Objects for ObjectsService {
+    // The methods repeat these types: for each `Self::…`, rustc spends seconds proving that the service is `Sync`.
     type ListStream = ResponseStream<ListChunk>;
     type WatchStream = ResponseStream<WatchEvent>;
     type DeleteCollectionStream = ResponseStream<DeletedChunk>;
@@ -49,12 +50,12 @@ impl Objects for ObjectsService {
         respond(self.get_object(&cx, request.get_ref()).await)
     }
 
-    async fn list(&self, request: Request<ListRequest>) -> GrpcResult<Self::ListStream> {
+    async fn list(&self, request: Request<ListRequest>) -> GrpcResult<ResponseStream<ListChunk>> {
         let cx = audited_context(&request).map_err(to_grpc_status)?;
         respond(self.list_chunks(&cx, request.get_ref()).await)
     }
 
-    async fn watch(&self, request: Request<WatchRequest>) -> GrpcResult<Self::WatchStream> {
+    async fn watch(&self, request: Request<WatchRequest>) -> GrpcResult<ResponseStream<WatchEvent>> {
         let cx = audited_context(&request).map_err(to_grpc_status)?;
         respond(self.watch_events(&cx, request.get_ref()).await)
     }
@@ -82,27 +83,30 @@ impl Objects for ObjectsService {
     async fn delete_collection(
         &self,
         request: Request<DeleteCollectionRequest>,
-    ) -> GrpcResult<Self::DeleteCollectionStream> {
+    ) -> GrpcResult<ResponseStream<DeletedChunk>> {
         let cx = audited_context(&request).map_err(to_grpc_status)?;
         respond(self.delete_collection_chunks(&cx, request.get_ref()).await)
     }
 
-    async fn logs(&self, request: Request<LogsRequest>) -> GrpcResult<Self::LogsStream> {
+    async fn logs(&self, request: Request<LogsRequest>) -> GrpcResult<ResponseStream<LogChunk>> {
         let cx = audited_context(&request).map_err(to_grpc_status)?;
         respond(self.log_chunks(&cx, request.get_ref()).await)
     }
 
-    async fn exec(&self, request: Request<Streaming<ExecInput>>) -> GrpcResult<Self::ExecStream> {
+    async fn exec(&self, request: Request<Streaming<ExecInput>>) -> GrpcResult<ResponseStream<ExecOutput>> {
         let cx = context(&request).map_err(to_grpc_status)?;
         respond(self.start_exec(&cx, Box::pin(request.into_inner())).await)
     }
 
-    async fn attach(&self, request: Request<Streaming<ExecInput>>) -> GrpcResult<Self::AttachStream> {
+    async fn attach(&self, request: Request<Streaming<ExecInput>>) -> GrpcResult<ResponseStream<ExecOutput>> {
         let cx = context(&request).map_err(to_grpc_status)?;
         respond(self.start_attach(&cx, Box::pin(request.into_inner())).await)
     }
 
-    async fn port_forward(&self, request: Request<Streaming<PortForwardInput>>) -> GrpcResult<Self::PortForwardStream> {
+    async fn port_forward(
+        &self,
+        request: Request<Streaming<PortForwardInput>>,
+    ) -> GrpcResult<ResponseStream<PortForwardOutput>> {
         let cx = context(&request).map_err(to_grpc_status)?;
         respond(self.start_port_forward(&cx, Box::pin(request.into_inner())).await)
     }

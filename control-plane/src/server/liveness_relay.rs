@@ -60,7 +60,10 @@ impl LivenessService {
 impl Liveness for LivenessService {
     type RelayStream = BoxStream<'static, Result<LivenessReport, Status>>;
 
-    async fn relay(&self, request: Request<Streaming<LivenessQuery>>) -> Result<Response<Self::RelayStream>, Status> {
+    async fn relay(
+        &self,
+        request: Request<Streaming<LivenessQuery>>,
+    ) -> Result<Response<BoxStream<'static, Result<LivenessReport, Status>>>, Status> {
         require(&*self.authorizer, &request, Access::cluster("get", "status"))?;
         let (store, hub) = (self.store.clone(), self.hub.clone());
         let reports = request.into_inner().map(move |query| query.map(|query| report(&store, &hub, query)));

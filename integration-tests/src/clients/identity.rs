@@ -45,7 +45,8 @@ impl ClientIdentity {
 
     /// Returns a client that runs `binary` with this identity.
     pub fn client_for(&self, binary: &Path) -> Result<Client> {
-        Ok(Client::new(binary, &self.kubeconfig).with_env("HOME", path_str(&self.home)?))
+        // With Go's default, a short kubectl command spends a quarter of its time collecting garbage.
+        Ok(Client::new(binary, &self.kubeconfig).with_env("HOME", path_str(&self.home)?).with_env("GOGC", "400"))
     }
 }
 
