@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  server                             the listener and the wiring of all parts
-//!  acme manifests                     ACME certificates; applying a master's manifests directory
+//!  acme manifests safe_rollouts       ACME certificates; applying a master's manifests directory; reverting rollouts
 //!  cluster                            cluster operations
 //!  users                              adding and revoking people
 //!  controller_manager grpc            runs the controllers and the scheduler on the leader; the gRPC API
@@ -29,6 +29,7 @@ pub mod cluster;
 
 mod acme;
 mod manifests;
+mod safe_rollouts;
 
 pub mod server;
 

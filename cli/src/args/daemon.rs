@@ -155,6 +155,12 @@ pub(crate) struct ServerArguments {
     /// quarter of the memory, at most 2Gi]
     #[arg(long, env = "XEBEC_STORE_QUOTA", value_name = "SIZE")]
     pub(crate) store_quota: Option<String>,
+    /// Size limit of this master's history journal, at least 32Mi, or `off` [default: 1Gi]
+    #[arg(long, env = "XEBEC_HISTORY_SIZE", value_name = "SIZE")]
+    pub(crate) history_size: Option<String>,
+    /// How long history entries are kept [default: 30d]
+    #[arg(long, env = "XEBEC_HISTORY_RETENTION", value_name = "DURATION")]
+    pub(crate) history_retention: Option<String>,
     /// Path of the audit log (one JSON line per request); `none` disables it [default: audit/audit.log in the data
     /// directory]
     #[arg(long, env = "XEBEC_AUDIT_LOG_PATH", value_name = "FILE")]

@@ -70,6 +70,7 @@ pub(crate) use connection::{ConfigOverrides, Connection};
 pub(crate) use console::ConsoleArguments;
 pub(crate) use daemon::{AgentArguments, DevArguments, RegistryArguments, ServerArguments};
 pub(crate) use debugging::debug::{DebugArguments, KeepOptions, Profile};
+pub(crate) use debugging::history::{HistoryArguments, UndoEntryArguments};
 pub(crate) use debugging::pods::{
     AttachArguments, CpArguments, ExecArguments, ListenAddress, LogsArguments, PortForwardArguments, PortPair,
     PullPolicy, RemotePort, RestartPolicy, RunArguments, WhyArguments,
@@ -89,6 +90,7 @@ pub(crate) use machine::install::{
 };
 pub(crate) use values::file_mode::FileMode;
 pub(crate) use values::format::{Column, Format};
+pub(crate) use values::moment::parse_age;
 pub(crate) use values::span::{Millis, Span};
 
 /// A Kubernetes-style cluster in one binary: three masters, one token, no etcd.
@@ -113,7 +115,7 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     /// Clears the kubeconfig user override for commands that grant a role, where `--user` names an RBAC subject
-    /// instead.
+    /// instead, and for `history`, where it is a filter.
     pub(crate) fn resolve_user_flag(mut self) -> Arguments {
         let grants_role = match &self.command {
             Command::Create(arguments) => {
@@ -122,7 +124,8 @@ impl Arguments {
             Command::Workload(WorkloadCommand::Set(command)) => matches!(command, SetCommand::Subject(_)),
             _ => false,
         };
-        self.connection.given.user = self.connection.given.user.filter(|_| !grants_role);
+        let is_filter = matches!(self.command, Command::Operator(OperatorCommand::History(_)));
+        self.connection.given.user = self.connection.given.user.filter(|_| !grants_role && !is_filter);
         self
     }
 }

@@ -3,6 +3,7 @@
 mod aggregated;
 mod authenticated;
 mod credential_headers;
+mod history;
 mod http;
 mod identity;
 mod kinds;
@@ -32,6 +33,7 @@ pub(crate) use traced::RequestTrace;
 use xebec_control_plane::server::console::ConsoleCaller;
 use xebec_proto::v1::cluster_client::ClusterClient;
 use xebec_proto::v1::objects_client::ObjectsClient;
+use xebec_proto::v1::read_at_request::Moment;
 use xebec_proto::v1::users_client::UsersClient;
 use xebec_proto::v1::{Kind, Target};
 
@@ -53,6 +55,7 @@ pub(crate) struct Session {
     namespace: String,
     timeout: Duration,
     stale: bool,
+    moment: Option<Moment>,
     page_size: u32,
     writing: WriteFlags,
     masters: MasterCache,
@@ -72,6 +75,7 @@ impl Session {
             namespace: namespace.unwrap_or_else(|| "default".to_owned()),
             timeout: connection.request_timeout.0,
             stale: false,
+            moment: None,
             page_size: DEFAULT_PAGE_SIZE,
             writing: WriteFlags::default(),
             masters,
@@ -91,6 +95,7 @@ impl Session {
             namespace: "default".to_owned(),
             timeout: IN_PROCESS_TIMEOUT,
             stale: false,
+            moment: None,
             page_size: DEFAULT_PAGE_SIZE,
             writing: WriteFlags::default(),
             masters: MasterCache::default(),

@@ -49,6 +49,11 @@ pub(crate) struct Applier<'a> {
 impl Session {
     /// Gets one object. If it does not exist, the error is a status with code NotFound.
     pub(crate) async fn get(&self, target: Target, representation: Representation) -> Result<Value> {
+        if self.moment.is_some() {
+            let message =
+                ListRequest { target: Some(target), representation: representation.into(), ..Default::default() };
+            return parse(self.read_past(message).await?.items.first().context("the master returned no object")?);
+        }
         let resource_version = self.resource_version();
         let message = GetRequest { target: Some(target), representation: representation.into(), resource_version };
         let response = self.call_with_retry(message, |mut client, message| async move { client.get(message).await });
@@ -104,6 +109,11 @@ impl Session {
             resource_version: self.resource_version(),
             representation: query.representation.into(),
         };
+        if self.moment.is_some() {
+            let page = self.read_past(message).await?;
+            response.items.extend(page.items.iter().map(parse).collect::<Result<Vec<_>>>()?);
+            return Ok(page.continue_token);
+        }
         let mut chunks =
             self.call_with_retry(message, |mut client, message| async move { client.list(message).await }).await?;
         let mut next = String::new();

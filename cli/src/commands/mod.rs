@@ -6,6 +6,7 @@
 //! deploy     rollout, scale, autoscale, plan, up
 //! cluster    cluster, certificate, cluster-info, top, cordon, drain, taint, token, user, snapshot, secrets-encryption
 //! debugging  describe, logs, attach, exec, port-forward, proxy, cp, auth, debug, events, why
+//! history    history, undo
 //! console    console
 //! login      login
 //! advanced   diff, apply, patch, replace, wait, kustomize
@@ -25,6 +26,7 @@ pub(crate) mod debugging;
 pub(crate) mod deploy;
 pub(crate) mod discovery;
 mod files;
+mod history;
 mod login;
 pub(crate) mod machine;
 pub(crate) mod operators;

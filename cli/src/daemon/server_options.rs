@@ -5,12 +5,14 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use xebec_control_plane::bootstrap::init_token::InitToken;
+use xebec_control_plane::server::config::HistoryConfig;
 use xebec_control_plane::server::master_file::{MasterFile, Phase};
 use xebec_control_plane::server::{Join, StartOptions};
+use xebec_model::Quantity;
 use xebec_model::names::non_special_ip;
 use xebec_proto::endpoint::{Endpoint, bracket_ipv6};
 
-use crate::args::ServerArguments;
+use crate::args::{ServerArguments, parse_age};
 use crate::install::Role;
 use crate::settings::{self, SettingsError};
 
@@ -35,6 +37,7 @@ pub(crate) fn options(settings: &ServerArguments) -> Result<StartOptions> {
     options.explicit_flags = settings::explicit_values(settings)?.into_iter().map(|(flag, _)| flag).collect();
     options.api_address = settings.api_address.as_deref().map(api_address).transpose()?;
     options.api_host = settings.api_host.as_deref().map(api_host).transpose()?;
+    options.journal = history(settings)?;
     // A --server that is left over from joining may lead to another cluster by now.
     let is_moved = saved(settings)
         .zip(settings.advertise_address.as_ref())
@@ -88,6 +91,23 @@ fn token(settings: &ServerArguments) -> Result<Option<String>, SettingsError> {
         .ok()
         .flatten()
         .filter(|text| settings::join_token(text, "server").is_ok() || text.parse::<InitToken>().is_ok()))
+}
+
+fn history(settings: &ServerArguments) -> Result<HistoryConfig, SettingsError> {
+    let invalid = |flag, text: &String, expected| SettingsError::Value { flag, value: text.clone(), expected };
+    let mut config = HistoryConfig::default();
+    if let Some(text) = &settings.history_size {
+        let bytes = Quantity::parse(text).ok().and_then(|size| u64::try_from(size.value()).ok());
+        let bytes = bytes.filter(|bytes| *bytes >= HistoryConfig::MIN_BYTES).or((text == "off").then_some(0));
+        config.max_bytes =
+            bytes.ok_or_else(|| invalid("history-size", text, "a size of at least 32Mi, such as 4Gi, or `off`"))?;
+    }
+    if let Some(text) = &settings.history_retention {
+        let retention = parse_age(text).filter(|age| !age.is_zero());
+        config.retention =
+            retention.ok_or_else(|| invalid("history-retention", text, "a duration such as 12h or 90d"))?;
+    }
+    Ok(config)
 }
 
 fn api_address(text: &str) -> Result<Option<IpAddr>, SettingsError> {

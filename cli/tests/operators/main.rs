@@ -8,6 +8,7 @@ mod developers;
 mod disaster_recovery;
 mod first_start;
 mod harness;
+mod history;
 mod installed;
 mod kubectl_parity;
 mod plan_and_up;

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 use xebec_apiserver::backend::Backend;
 use xebec_apiserver::cache::{Cache, keys};
+use xebec_apiserver::registry::Stamp;
 use xebec_kinds::kinds::CONFIG_MAP;
 use xebec_kv::{Op, State, Txn, TxnOutcome};
 use xebec_model::Quantity;
@@ -166,6 +167,7 @@ fn growth(state: &State, txn: &Txn) -> Growth {
     for op in &txn.success {
         let Op::Put { key, value, .. } = op else { continue };
         match (state.get(key), keys::parse(key)) {
+            _ if key == Stamp::KEY => continue,
             (Some(old), _) => replaced += old.value.len() as u64,
             (None, Some(object)) if object.group.is_empty() && object.plural == "events" => has_event = true,
             (None, Some(_)) => return Growth::Large,

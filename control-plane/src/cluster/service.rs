@@ -9,11 +9,8 @@ use tokio::sync::{Mutex, Notify};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-use xebec_apiserver::authn::Impersonator;
 use xebec_apiserver::authz::Authorizer;
 use xebec_apiserver::authz::cluster::{Access, METRICS_GROUP, require};
-use xebec_apiserver::request::User;
-use xebec_proto::join::MASTERS_GROUP;
 use xebec_proto::v1::cluster_server::Cluster;
 use xebec_proto::v1::{
     AddMemberRequest, AddMemberResponse, ClusterStatusRequest, ClusterStatusResponse, CreateTokenRequest,
@@ -396,9 +393,7 @@ impl Cluster for ClusterService {
 
 /// Rejects any caller that is not a master. No role can grant this, not even permission to impersonate a master.
 fn require_master<T>(request: &Request<T>) -> Result<(), Status> {
-    let (user, is_impersonating) =
-        (request.extensions().get::<Arc<User>>(), request.extensions().get::<Impersonator>().is_some());
-    if user.is_some_and(|user| user.in_group(MASTERS_GROUP)) && !is_impersonating {
+    if crate::grpc::is_master(request) {
         return Ok(());
     }
     Err(Status::permission_denied("only masters may exchange keys"))

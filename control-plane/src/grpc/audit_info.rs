@@ -45,6 +45,38 @@ about! {
     DeleteCollectionRequest: "deletecollection",
 }
 
+/// The history of an object is logged as its subresource.
+fn of_history(verb: &'static str, target: Option<&v1::Target>) -> Option<RequestInfo> {
+    let info = of_target(verb, target.filter(|target| !target.resource.is_empty()))?;
+    Some(RequestInfo { subresource: "history".to_owned(), ..info })
+}
+
+impl AuditInfo for v1::ListHistoryRequest {
+    fn audit_info(&self) -> Option<RequestInfo> {
+        of_history("list", self.target.as_ref())
+    }
+}
+
+impl AuditInfo for v1::ReadAtRequest {
+    fn audit_info(&self) -> Option<RequestInfo> {
+        of_history("get", self.list.as_ref()?.target.as_ref())
+    }
+}
+
+impl AuditInfo for v1::EraseHistoryRequest {
+    fn audit_info(&self) -> Option<RequestInfo> {
+        of_history("delete", self.target.as_ref())
+    }
+}
+
+impl AuditInfo for v1::GetHistoryEntryRequest {
+    fn audit_info(&self) -> Option<RequestInfo> {
+        let group = xebec_apiserver::authz::cluster::GROUP.to_owned();
+        let name = self.revision.to_string();
+        of_target("get", Some(&v1::Target { group, resource: "history".to_owned(), name, ..v1::Target::default() }))
+    }
+}
+
 impl AuditInfo for v1::LogsRequest {
     fn audit_info(&self) -> Option<RequestInfo> {
         Some(RequestInfo {

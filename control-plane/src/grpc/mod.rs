@@ -7,6 +7,7 @@
 mod audit_info;
 mod convert;
 mod exec;
+mod history;
 mod list;
 mod logs;
 mod port_forward;
@@ -22,14 +23,16 @@ use std::time::Duration;
 
 use audit_info::AuditInfo;
 use futures::Stream;
+pub(crate) use history::HistoryService;
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 use tonic::Request;
 use xebec_apiserver::audit::AuditTarget;
-use xebec_apiserver::authn::User;
+use xebec_apiserver::authn::{Impersonator, User};
 use xebec_apiserver::registry::{Registry, RequestContext};
 use xebec_apiserver::request::MAX_WRITE_DURATION;
 use xebec_model::Status;
+use xebec_proto::join::MASTERS_GROUP;
 
 use crate::agent_sessions::NodeStreams;
 
@@ -62,7 +65,14 @@ fn context<T>(request: &Request<T>) -> Result<RequestContext, Status> {
     let now = Instant::now();
     Ok(RequestContext::new(user, now + REQUEST_TIMEOUT)
         .limited_to(now + MAX_WRITE_DURATION)
+        .impersonated_by(request.extensions().get::<Impersonator>().map(|caller| caller.0.clone()))
         .with_annotations(request.extensions().get()))
+}
+
+/// Whether the caller is another master, and does not just impersonate one.
+pub(crate) fn is_master<T>(request: &Request<T>) -> bool {
+    let user = request.extensions().get::<Arc<User>>();
+    user.is_some_and(|user| user.in_group(MASTERS_GROUP)) && request.extensions().get::<Impersonator>().is_none()
 }
 
 /// Converts an API Status to a gRPC status.

@@ -17,14 +17,14 @@ use xebec_proto::warnings;
 
 use super::{ObjectsService, ResponseStream, audited_context, context, convert, list, to_grpc_status};
 
-type GrpcResult<T> = Result<Response<T>, tonic::Status>;
+pub(super) type GrpcResult<T> = Result<Response<T>, tonic::Status>;
 
 fn respond<T>(result: Result<T, Status>) -> GrpcResult<T> {
     result.map(Response::new).map_err(to_grpc_status)
 }
 
 /// Builds the response to a write, with its warnings in the metadata.
-fn respond_with_warnings<T>(cx: &RequestContext, result: Result<T, Status>) -> GrpcResult<T> {
+pub(super) fn respond_with_warnings<T>(cx: &RequestContext, result: Result<T, Status>) -> GrpcResult<T> {
     let mut response = respond(result)?;
     warnings::append(response.metadata_mut(), &cx.warnings.all());
     Ok(response)

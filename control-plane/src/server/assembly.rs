@@ -2,10 +2,10 @@
 //!
 //! ```text
 //! cache ◄─ store      authorizer ◄─ cache      registry ◄─ store, cache, authorizer, admission
-//! gRPC: Bootstrap, Cluster, Objects, Nodes, Users     REST: health, the registry's router
+//! gRPC: Bootstrap, Cluster, Objects, Nodes, Users, History     REST: health, the registry's router
 //! background, on the leader: default objects, CSR signer, ACME certificates, expiry warnings,
-//!                            rewriting Secrets, the controller manager (controllers and scheduler)
-//! background, on every master: CA rotation
+//!                            rewriting Secrets, safe rollouts, the controller manager (controllers and scheduler)
+//! background, on every master: CA rotation, the history
 //! ```
 
 use std::sync::Arc;
@@ -37,9 +37,10 @@ use xebec_apiserver::request::RequestInfo;
 use xebec_apiserver::rest::RestState;
 use xebec_apiserver::{admission, aggregation, flow_control, rest};
 use xebec_controllers::Settings;
-use xebec_proto::v1::UsageWanted;
+use xebec_history::Location;
 use xebec_proto::v1::bootstrap_server::BootstrapServer;
 use xebec_proto::v1::cluster_server::ClusterServer;
+use xebec_proto::v1::history_server::HistoryServer;
 use xebec_proto::v1::liveness_server::LivenessServer;
 use xebec_proto::v1::nodes_server::NodesServer;
 use xebec_proto::v1::objects_server::ObjectsServer;
@@ -52,6 +53,7 @@ use super::console::LinkIssuer;
 use super::error::ServerError;
 use super::health::{Health, Task, Tasks};
 use super::health_endpoints::HealthEndpoints;
+use super::history::HistorySetup;
 use super::in_flight::InFlight;
 use super::leader::certificate_signer::CertificateSigner;
 use super::leader::certificate_warnings::CertificateWarnings;
@@ -59,6 +61,7 @@ use super::leader::leader_objects::LeaderObjects;
 use super::liveness_relay::{LivenessRelay, LivenessService};
 use super::master_addresses::MasterAddresses;
 use super::master_file::MasterFile;
+use super::node_watch::node_reports;
 use super::request_handler::{FlowControl, Observers, RequestHandler};
 use super::secrets::SecretsEncryptionManager;
 use super::serving::ServingMonitor;
@@ -67,7 +70,7 @@ use super::startup::{network_settings, networks};
 use super::store_quota::QuotaMonitor;
 use super::view::ClusterView;
 use super::{cluster_id, snapshots};
-use crate::agent_sessions::{NodeHub, NodeHubConfig, NodeLiveness, NodeReports, NodeStreams, NodeUsageReport};
+use crate::agent_sessions::{NodeHub, NodeHubConfig, NodeStreams};
 use crate::bootstrap::admit::Admitter;
 use crate::bootstrap::names::Names;
 use crate::bootstrap::service::BootstrapService;
@@ -77,12 +80,12 @@ use crate::cluster::peers::MasterClient;
 use crate::cluster::quota::StoreQuota;
 use crate::cluster::service::ClusterService;
 use crate::cluster::snapshots::SnapshotManager;
-use crate::controller_manager::{NodeWatch, RuntimeDeps};
-use crate::grpc::ObjectsService;
+use crate::controller_manager::RuntimeDeps;
+use crate::grpc::{HistoryService, ObjectsService};
 use crate::pki::{OwnCertificates, Pki};
 use crate::users::UsersService;
 use crate::warnings::Warnings;
-use crate::{acme, controller_manager, manifests};
+use crate::{acme, controller_manager, manifests, safe_rollouts};
 
 /// Enough for three signing requests and some names. Unauthenticated clients can send this request.
 const MAX_JOIN_REQUEST: usize = 64 * 1024;
@@ -105,6 +108,7 @@ pub(super) struct Assembly<'a> {
     pub(super) secrets: &'a SecretsEncryptionManager,
     pub(super) links: &'a LinkIssuer,
     pub(super) oidc: &'a Arc<OidcAuthenticator>,
+    pub(super) history: &'a HistorySetup,
 }
 
 impl Assembly<'_> {
@@ -134,6 +138,7 @@ impl Assembly<'_> {
             Arc::new(StoreQuota::new(Arc::new(self.store.clone()), self.cache.clone(), self.config.store_quota));
         let registry = self.registry(&rbac, &authorizer, &tokens, (hooks, conversions), &quota);
         let hub = self.hub(&registry, tasks, shutdown);
+        let history = self.history(&registry, &authorizer, &hub, tasks, shutdown);
         let serving = ServingMonitor::new(self.store, self.cache, &hub);
         let nodes: Arc<dyn NodeStreams> = Arc::new(hub.clone());
         dialler.set_node_streams(&nodes);
@@ -156,6 +161,7 @@ impl Assembly<'_> {
         monitored_tasks.insert(Task::Controllers, controllers.abort_handle());
         tasks.spawn(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
         tasks.spawn(manifests::run(self.manifests(&registry), shutdown.clone()));
+        tasks.spawn(safe_rollouts::run(registry.clone(), self.store.clone(), shutdown.clone()));
         tasks.spawn(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let flow_control = self.flow_control(tasks, shutdown);
         let snapshots = snapshots::start_manager(self.config, self.file, self.store, &registry, tasks, shutdown);
@@ -178,8 +184,24 @@ impl Assembly<'_> {
         let rest = self.rest(state, &authorizer, monitored_tasks).merge(metrics.router());
         let observers = Observers { metrics: requests, audit };
         let authenticator = self.authenticator(tokens, &authorizer);
-        let grpc = self.grpc(&authorizer, &registry, &hub, (certificates, snapshots, quota));
+        let grpc = self.grpc(&authorizer, &registry, &hub, history, (certificates, snapshots, quota));
         Ok((RequestHandler::new(grpc, rest, flow_control, observers, authenticator), serving))
+    }
+
+    fn history(
+        &self,
+        registry: &Registry,
+        authorizer: &Arc<dyn Authorizer>,
+        hub: &NodeHub,
+        tasks: &TaskTracker,
+        shutdown: &CancellationToken,
+    ) -> HistoryService {
+        let location = Location::new(&self.config.data_dir, &self.file.cluster_id, &self.file.supersedes);
+        let service = self.history.service(location, self.store, registry, authorizer);
+        if let Some(task) = self.history.task(&service, self.store, self.client) {
+            tasks.spawn(task.run(self.file.name.clone(), hub.warnings().clone(), shutdown.clone()));
+        }
+        service
     }
 
     fn rest_state(
@@ -390,6 +412,7 @@ impl Assembly<'_> {
         authorizer: &Arc<dyn Authorizer>,
         registry: &Registry,
         hub: &NodeHub,
+        history: HistoryService,
         (certificates, snapshots, quota): (Arc<Certificates>, Arc<SnapshotManager>, Arc<StoreQuota>),
     ) -> Router {
         let (streams, masters) = (Arc::new(hub.clone()), self.masters.clone());
@@ -427,6 +450,7 @@ impl Assembly<'_> {
             .add_service(ClusterServer::new(cluster))
             .add_service(LivenessServer::new(LivenessService::new(self.store, hub, authorizer)))
             .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
+            .add_service(HistoryServer::new(history))
             .add_service(UsersServer::new(users))
             .add_service(ObjectsServer::new(objects));
         cluster_id::with_header(routes.into_axum_router(), &self.file.cluster_id)
@@ -467,27 +491,5 @@ impl Assembly<'_> {
         .merge(self.links.router())
         .merge(super::login_settings::router(self.oidc.clone()))
         .merge(rest::router(state))
-    }
-}
-
-fn node_reports(hub: &NodeHub) -> Arc<NodeReports> {
-    let hub = hub.clone();
-    Arc::new(move |node: &str, wanted: Option<UsageWanted>| match wanted {
-        Some(wanted) => hub.report_in_detail(node, wanted),
-        None => hub.report(node),
-    })
-}
-
-impl NodeWatch for NodeHub {
-    fn liveness(&self) -> Vec<NodeLiveness> {
-        Self::liveness(self)
-    }
-
-    fn changed(&self) -> watch::Receiver<u64> {
-        Self::changed(self)
-    }
-
-    fn usage(&self) -> Vec<NodeUsageReport> {
-        Self::usage(self)
     }
 }

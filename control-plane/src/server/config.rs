@@ -11,6 +11,7 @@ use xebec_apiserver::audit::AuditConfig;
 use xebec_apiserver::authn::oidc::OidcAuthenticator;
 use xebec_apiserver::authn::service_account::Issuers;
 use xebec_apiserver::cache::Limits;
+pub use xebec_history::HistoryConfig;
 use xebec_model::networking::family::Cidrs;
 use xebec_model::settings::network_settings::Encryption;
 use xebec_proto::endpoint::{API_PORT, Endpoint};
@@ -50,6 +51,8 @@ pub struct StartOptions {
     pub init_token: Option<InitToken>,
     /// The OpenID Connect providers, which the caller may change while the master runs.
     pub oidc: Arc<OidcAuthenticator>,
+    /// The limits of the journal behind `xebec history`.
+    pub journal: HistoryConfig,
 }
 
 /// The configuration of a master. On a restart, the cluster, name and IPv4 CIDRs come from the data directory, and so

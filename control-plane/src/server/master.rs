@@ -23,13 +23,14 @@ use tokio_util::task::TaskTracker;
 use xebec_apiserver::blocking::run_blocking;
 use xebec_apiserver::cache::Cache;
 use xebec_apiserver::encryption;
-use xebec_store::{Environment, PeerTls, Store, StoreConfig, StoreError, Tuning};
+use xebec_store::{ApplyObserver, Environment, PeerTls, Store, StoreConfig, StoreError, Tuning};
 
 use super::assembly::Assembly;
 use super::config::{ServerConfig, StartOptions};
 use super::console::{ConsoleAccess, LinkIssuer, Location};
 use super::error::ServerError;
 use super::health::{Health, Tasks};
+use super::history::HistorySetup;
 use super::listener::{Listener, file_descriptors};
 use super::master_file::{MasterFile, Phase};
 use super::secrets::SecretsEncryptionManager;
@@ -112,7 +113,8 @@ impl Master {
         switch_if_superseded(&config, &mut file, &masters).await?;
         let own_certificates = own_certificates(&config, options, &file, &pki, names, &masters).await?;
         let cache = Cache::with_keys(config.history, pki.secrets_keys.clone());
-        let store = Store::open(store_config(&config, &file, &pki, peers, cache.clone())?)
+        let history = HistorySetup::new(options.journal, &cache);
+        let store = Store::open(store_config(&config, &file, &pki, peers, history.observer.clone())?)
             .await
             .map_err(|source| open_error(source, &config, &file))?;
         let secrets = SecretsEncryptionManager {
@@ -141,6 +143,7 @@ impl Master {
             secrets: &secrets,
             links: &links,
             oidc: &options.oidc,
+            history: &history,
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
         let (handler, serving) = assembly.build(&tasks, &shutdown)?;
@@ -420,7 +423,7 @@ fn store_config(
     file: &MasterFile,
     pki: &Pki,
     peer_listener: tokio::net::TcpListener,
-    observer: Arc<Cache>,
+    observer: Arc<dyn ApplyObserver>,
 ) -> Result<StoreConfig, ServerError> {
     let (peers, defaults) = (tls::peers(pki)?, Tuning::default());
     // A Secret that fits as plaintext must also fit when encrypted.

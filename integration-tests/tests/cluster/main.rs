@@ -100,6 +100,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "operations::agent_restarts", run: operations::agent_restarts::run },
     Scenario { name: "operations::pod_churn", run: operations::pod_churn::run },
     Scenario { name: "operations::ordinary_events", run: operations::ordinary_events::run },
+    Scenario { name: "operations::safe_rollouts", run: operations::safe_rollouts::run },
     Scenario { name: "failures::worker_lost", run: failures::worker_lost::run },
     Scenario { name: "network::load_balancer_failover", run: network::load_balancer_failover::run },
     Scenario { name: "failures::address_lost", run: failures::address_lost::run },

@@ -38,6 +38,7 @@ const PRODUCT: &[&str] = &[
     "xebec-cel",
     "xebec-control-plane",
     "xebec-controllers",
+    "xebec-history",
     "xebec-ingress",
     "xebec-kinds",
     "xebec-kv",
@@ -48,7 +49,7 @@ const PRODUCT: &[&str] = &[
     "xebec-store",
 ];
 
-const TABLE: [Member; 36] = [
+const TABLE: [Member; 37] = [
     pure("xebec-backoff", 0),
     pure("xebec-console", 0),
     Member { forbidden: API, ..pure("xebec-cel", 0) },
@@ -78,7 +79,8 @@ const TABLE: [Member; 36] = [
     without_store("xebec-node-client", 4),
     without_store("xebec-node-network", 5),
     without_store("xebec-node-agent", 6),
-    member("xebec-apiserver", 8),
+    member("xebec-apiserver", 7),
+    member("xebec-history", 8),
     member("xebec-kustomize", 8),
     member("xebec-control-plane", 9),
     without_store("xebec", 10),

@@ -10,6 +10,8 @@ export interface Finding {
   state: "healthy" | "pending" | "unhealthy";
   explanation: string;
   advice: string;
+  /** The last related change. */
+  change?: string | null;
 }
 export interface Usage {
   milliCpu: number;
@@ -46,6 +48,34 @@ export interface PodIdentity {
   uid: string;
 }
 
+export interface Difference {
+  path: string;
+  operation: "added" | "removed" | "changed";
+  lines: string[];
+  secret: boolean;
+}
+export interface HistoryEntry {
+  revision: number;
+  time: string;
+  user: string;
+  impersonator?: string;
+  action: string;
+  namespace: string;
+  object: string;
+  summary: string;
+  changes: Difference[];
+}
+export interface HistoryPage {
+  entries: HistoryEntry[];
+  gaps: { lastRevision: number; summary: string }[];
+  next: number | null;
+}
+export interface UndoPlan {
+  write: "create" | "change" | "delete" | "none";
+  changes: Difference[];
+  warnings: string[];
+}
+
 /** The arguments and the result of each operation. */
 interface Operations {
   kinds: [object, Kind[]];
@@ -54,6 +84,8 @@ interface Operations {
   joinCommand: [object, string];
   why: [{ object: Reference }, Finding];
   rollBack: [{ object: Reference; revision: number }, null];
+  history: [{ object: Reference; routine: boolean; through: number }, HistoryPage];
+  undo: [{ revision: number; approved?: string }, { outline: string; plan: UndoPlan }];
   drainPlan: [{ node: string; force: boolean; deleteEmptydirData: boolean }, { pods: PodIdentity[]; errors: string[] }];
   search: [{ text: string; namespace: string }, { matches: Reference[]; failed: string[] }];
   nodeUsage: [{ names: string[] }, { total: Usage | null; nodes: Record<string, Usage> }];

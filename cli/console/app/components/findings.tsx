@@ -18,6 +18,12 @@ function sentence(text: string): string {
   return printable(text).replace(/\.?$/, ".");
 }
 
+function withCode(text: string): ComponentChildren {
+  return sentence(text)
+    .split("`")
+    .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part));
+}
+
 export function Explanation({
   subject,
   finding,
@@ -28,9 +34,6 @@ export function Explanation({
   children?: ComponentChildren;
 }): JSX.Element {
   const [tone, Icon] = LOOKS[finding.state];
-  const advice = sentence(finding.advice)
-    .split("`")
-    .map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part));
   return (
     <div class={`finding ${tone}`}>
       <Icon role="img" aria-label={finding.state} />
@@ -39,7 +42,8 @@ export function Explanation({
         <p>
           {subject} {sentence(finding.explanation)}
         </p>
-        {finding.advice && <p class="muted">{advice}</p>}
+        {finding.advice && <p class="muted">{withCode(finding.advice)}</p>}
+        {finding.change && <p class="muted">{withCode(finding.change)}</p>}
       </div>
     </div>
   );

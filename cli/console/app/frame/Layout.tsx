@@ -1,6 +1,6 @@
 // The navigation and the top bar around every view.
 
-import { Box, History, House, Layers, LayoutGrid, LogOut, Moon, Server, ShipWheel, Sun } from "lucide-preact";
+import { Bell, Box, History, House, Layers, LayoutGrid, LogOut, Moon, Server, ShipWheel, Sun } from "lucide-preact";
 import type { JSX } from "preact";
 import { useLocation } from "preact-iso/router";
 import { signOut } from "../api/http";
@@ -29,7 +29,8 @@ const SECTIONS = [
   { label: "Pods", Icon: Box, path: "/resources/pods", pattern: /^\/resources\/pods(\/|$)/ },
   { label: "Nodes", Icon: Server, path: "/resources/nodes", pattern: /^\/resources\/nodes(\/|$)/ },
   { label: "Masters", Icon: ShipWheel, path: "/masters", pattern: /^\/masters/ },
-  { label: "Events", Icon: History, path: "/resources/events", pattern: /^\/resources\/events(\/|$)/ },
+  { label: "Events", Icon: Bell, path: "/resources/events", pattern: /^\/resources\/events(\/|$)/ },
+  { label: "History", Icon: History, path: "/history", pattern: /^\/history/ },
   { label: "Resources", Icon: LayoutGrid, path: "/resources", pattern: /^\/resources/ },
 ];
 

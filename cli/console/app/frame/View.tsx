@@ -6,6 +6,7 @@ import { ApiError } from "../api/http";
 import { findKind } from "../api/kinds";
 import { Page } from "../components/basics";
 import { Empty, Failure } from "../components/states";
+import { HistoryView } from "../history/Timeline";
 import { NO_NAMESPACE } from "../lib/urls";
 import { ObjectView } from "../object/ObjectView";
 import { Home } from "../views/Home";
@@ -18,6 +19,7 @@ function Route({ path }: { path: string }): JSX.Element {
   const kind = findKind(resource);
   if (section === "") return <Home />;
   if (section === "masters") return <Masters />;
+  if (section === "history") return <HistoryView />;
   if (section === "applications") return <Applications resource={resource} />;
   if (section === "resources" && !resource) return <Catalogue />;
   if (section !== "resources" || !kind || (name ? kind.namespaced === (namespace === NO_NAMESPACE) : namespace)) {

@@ -10,6 +10,7 @@ import { Page, Tabs } from "../components/basics";
 import { Empty, Loaded } from "../components/states";
 import { ResourceTable } from "../components/Table";
 import { Editor } from "../editor/Editor";
+import { hasHistory, Timeline } from "../history/Timeline";
 import { fieldSelector } from "../lib/selectors";
 import { objectUrl, viewUrl } from "../lib/urls";
 import { Logs } from "../logs/Logs";
@@ -31,6 +32,7 @@ function Sections({ subject, tab }: { subject: Subject; tab: string }): JSX.Elem
     { id: "pods", label: "Pods", content: pods && !isPod && <ResourceTable {...pods} /> },
     { id: "logs", label: "Logs", content: pods && <Logs pods={pods} /> },
     { id: "shell", label: "Shell", content: pods && (mayExec || hasShell) && <></> },
+    { id: "history", label: "History", content: hasHistory(target) && <Timeline object={target} routine /> },
     { id: "yaml", label: "YAML", content: <Editor target={target} uid={subject.row.object.metadata.uid} /> },
   ].filter(({ content }) => content);
   return (
@@ -71,7 +73,10 @@ export function ObjectView({ kind, target, tab }: { kind: Kind; target: Referenc
           shown ? (
             <Sections key={shown.object.metadata.uid} subject={{ kind, target, rows, row: shown }} tab={tab} />
           ) : (
-            <Empty title={`This ${kind.kind} ${last ? "was deleted" : "does not exist"}`} />
+            <>
+              <Empty title={`This ${kind.kind} ${last ? "was deleted" : "does not exist"}`} />
+              {hasHistory(target) && <Timeline object={target} routine />}
+            </>
           )
         }
       </Loaded>

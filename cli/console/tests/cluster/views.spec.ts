@@ -13,6 +13,7 @@ const VIEWS = [
   ["node", "/resources/nodes/-/w1", "in total"],
   ["applications", "/applications", "storefront"],
   ["pods", "/resources/pods", "storefront"],
+  ["history", "/history", "harbour"],
   ["kinds", "/resources", "Crates"],
   ["application", STOREFRONT, "Memory"],
   ["logs", `${STOREFRONT}/logs`, "served order"],

@@ -1,7 +1,9 @@
 //! Arguments of the commands that display objects: `get`, `describe`, `top` and `events`.
 
 use clap::{Args, ValueEnum};
+use xebec_proto::v1::read_at_request::Moment;
 
+use crate::args::values::moment::parse_moment;
 use crate::args::{Files, PrintOptions};
 
 /// Output formats that need no template.
@@ -65,6 +67,9 @@ pub(crate) struct GetArguments {
     /// Read the local state of the responding master; may be out of date, but works without quorum
     #[arg(long)]
     pub(crate) stale: bool,
+    /// Show objects as they were then, deleted ones too: 10:32, -15m, "2026-03-01 10:32", or a revision
+    #[arg(long, value_name = "MOMENT", value_parser = parse_moment, allow_hyphen_values = true, conflicts_with_all = ["watch", "watch_only", "stale", "subresource", "raw"])]
+    pub(crate) at: Option<Moment>,
     /// Show all labels as a column
     #[arg(long)]
     pub(crate) show_labels: bool,

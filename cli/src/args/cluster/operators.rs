@@ -4,12 +4,16 @@ use clap::Subcommand;
 
 use crate::args::{
     ApiResourcesArguments, AuthCommand, CertificateCommand, ClusterInfoArguments, ConfigCommand, DrainArguments,
-    ExplainArguments, LoginArguments, NodeSelection, TaintArguments, UserCommand,
+    ExplainArguments, HistoryArguments, LoginArguments, NodeSelection, TaintArguments, UndoEntryArguments, UserCommand,
 };
 
 /// Commands for nodes, access control and API discovery.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OperatorCommand {
+    /// Show what changed, when, and who did it
+    History(HistoryArguments),
+    /// Revert a change, a creation or a deletion from the history
+    Undo(UndoEntryArguments),
     /// Mark a node as unschedulable
     Cordon(NodeSelection),
     /// Mark a node as schedulable

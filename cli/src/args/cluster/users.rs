@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::args::{Span, StatusArguments};
+use crate::args::{Span, StatusArguments, parse_age};
 
 /// `xebec user …`
 #[derive(Debug, Subcommand)]
@@ -32,7 +32,6 @@ pub(crate) enum UserCommand {
 }
 
 fn parse_ttl(text: &str) -> Result<Duration, &'static str> {
-    let days = text.strip_suffix('d').and_then(|days| days.parse::<u32>().ok());
-    let ttl = days.map(|days| Duration::from_hours(24) * days).or_else(|| Some(text.parse::<Span>().ok()?.0));
+    let ttl = parse_age(text).or_else(|| Some(text.parse::<Span>().ok()?.0));
     ttl.ok_or("expected a number and a unit, such as 30m, 8h or 30d")
 }

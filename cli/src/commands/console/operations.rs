@@ -7,7 +7,8 @@ use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use xebec_proto::v1::{
-    ClusterStatusRequest, ClusterStatusResponse, Kind, ListCertificatesRequest, Representation, Role,
+    ClusterStatusRequest, ClusterStatusResponse, Kind, ListCertificatesRequest, ListHistoryRequest, Representation,
+    Role, Target,
 };
 
 use super::{search, usage};
@@ -16,7 +17,9 @@ use crate::client::{Kinds, Session};
 use crate::commands::cluster::{certificate, drain, membership, token};
 use crate::commands::debugging::why::{self, CrashLogs, Health};
 use crate::commands::deploy::rollout;
+use crate::commands::history::{Timeline, undo};
 
+const HISTORY_PAGE: u32 = 50;
 const JOIN_TOKEN_TTL: Span = Span(Duration::from_secs(60 * 60));
 
 #[derive(Deserialize)]
@@ -27,12 +30,41 @@ pub(super) enum Operation {
     Cluster,
     Certificates,
     JoinCommand,
-    Why { object: Reference },
-    RollBack { object: Reference, revision: u64 },
-    DrainPlan { node: String, force: bool, delete_emptydir_data: bool },
-    Search { text: String, namespace: String },
-    NodeUsage { names: BTreeSet<String> },
-    PodUsage { namespace: String, selector: String, name: String },
+    Why {
+        object: Reference,
+    },
+    RollBack {
+        object: Reference,
+        revision: u64,
+    },
+    /// Empty parts of the reference match all.
+    History {
+        object: Reference,
+        routine: bool,
+        through: u64,
+    },
+    /// A dry run, unless `approved` is the outline that a dry run has returned.
+    Undo {
+        revision: u64,
+        approved: Option<String>,
+    },
+    DrainPlan {
+        node: String,
+        force: bool,
+        delete_emptydir_data: bool,
+    },
+    Search {
+        text: String,
+        namespace: String,
+    },
+    NodeUsage {
+        names: BTreeSet<String>,
+    },
+    PodUsage {
+        namespace: String,
+        selector: String,
+        name: String,
+    },
 }
 
 #[derive(Deserialize)]
@@ -65,6 +97,11 @@ pub(super) async fn run(session: &Session, operation: Operation) -> Result<Value
             let target = session.target(kinds.find(&object.resource)?, Some(&object.namespace), &object.name);
             rollout::roll_back(session, target, revision).await.map(|()| Value::Null)
         }
+        Operation::History { object, routine, through } => timeline(session, object, routine, through).await,
+        Operation::Undo { revision, approved } => {
+            let plan = undo::undo(session, revision, approved.as_deref()).await?;
+            Ok(json!({"outline": plan.outline(), "plan": plan}))
+        }
         Operation::DrainPlan { node, force, delete_emptydir_data } => {
             drain::preview(session, &node, force, delete_emptydir_data).await
         }
@@ -74,6 +111,23 @@ pub(super) async fn run(session: &Session, operation: Operation) -> Result<Value
             usage::of_pods(session, &namespace, &selector, &name).await
         }
     }
+}
+
+async fn timeline(session: &Session, object: Reference, include_routine: bool, through: u64) -> Result<Value> {
+    let kinds = Kinds::fetch(session).await?;
+    let target = if object.resource.is_empty() {
+        Target { namespace: object.namespace, ..Target::default() }
+    } else {
+        session.target(kinds.find(&object.resource)?, Some(&object.namespace), &object.name)
+    };
+    let request = ListHistoryRequest {
+        target: Some(target),
+        include_routine,
+        through,
+        limit: HISTORY_PAGE,
+        ..Default::default()
+    };
+    Ok(serde_json::to_value(Timeline::fetch(session, &kinds, request).await?)?)
 }
 
 fn kind_document(kind: &Kind) -> Value {
@@ -112,5 +166,6 @@ async fn explain(session: &Session, reference: &Reference) -> Result<Value> {
         Health::Pending => "pending",
         Health::Unhealthy => "unhealthy",
     };
-    Ok(json!({"state": state, "explanation": finding.explanation, "advice": finding.advice}))
+    let change = why::last_change::explain(session, &kinds, kind, &object, &finding).await;
+    Ok(json!({"state": state, "explanation": finding.explanation, "advice": finding.advice, "change": change}))
 }

@@ -8,12 +8,14 @@ use super::cluster::cordon::Schedulability;
 use super::cluster::{certificate, cluster_info, cordon, drain, taint, user};
 use super::debugging::auth;
 use super::discovery::{api_resources, api_versions, explain};
-use super::login;
 use super::settings::config;
+use super::{history, login};
 use crate::args::{Connection, OperatorCommand};
 
 pub(crate) async fn run(connection: &Connection, command: OperatorCommand) -> Result<ExitCode> {
     let done = match command {
+        OperatorCommand::History(arguments) => history::run(connection, arguments).await,
+        OperatorCommand::Undo(arguments) => history::undo::run(connection, arguments).await,
         OperatorCommand::Cordon(nodes) => cordon::run(connection, nodes, Schedulability::Unschedulable).await,
         OperatorCommand::Uncordon(nodes) => cordon::run(connection, nodes, Schedulability::Schedulable).await,
         OperatorCommand::Drain(arguments) => drain::run(connection, arguments).await,

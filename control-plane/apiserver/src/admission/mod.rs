@@ -10,6 +10,7 @@ mod latest;
 pub mod matching;
 pub mod policies;
 pub mod reinvocation;
+pub mod safe_rollout;
 pub mod webhooks;
 
 use std::sync::Arc;

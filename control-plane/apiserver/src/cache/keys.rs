@@ -55,6 +55,12 @@ pub fn reserved(category: &str, value: &str) -> Bytes {
     Bytes::from(format!("{RESERVED}{category}/{value}"))
 }
 
+/// Whether this key or prefix belongs to objects whose changes are journalled: all but Leases and Events.
+pub fn has_history(key: &[u8]) -> bool {
+    let path = key.strip_prefix(OBJECTS.as_bytes());
+    path.is_some_and(|path| !path.starts_with(b"coordination.k8s.io/") && !path.starts_with(b"core/events/"))
+}
+
 /// Parses an object's key. Returns `None` for any other key.
 pub fn parse(key: &[u8]) -> Option<ObjectKey<'_>> {
     let path = std::str::from_utf8(key).ok()?.strip_prefix(OBJECTS)?;

@@ -134,7 +134,12 @@ impl SharedComponents {
         let policies = Policies::new(cache.clone(), authorizer.clone(), conversions.clone());
         let encryption =
             Arc::new(SecretEncryption { store: store.clone(), cache: cache.clone(), environment: environment.clone() });
-        let storage = Arc::new(Storage { encryption: encryption.clone(), store: store.clone(), cache: cache.clone() });
+        let storage = Arc::new(Storage {
+            encryption: encryption.clone(),
+            store: store.clone(),
+            cache: cache.clone(),
+            stamp_clock: Default::default(),
+        });
         let access = Arc::new(Access { encryption, authorizer: authorizer.clone() });
         let converter = Arc::new(VersionConverter { conversions: conversions.clone() });
         let reservations = Arc::new(Reservations {

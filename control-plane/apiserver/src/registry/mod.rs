@@ -62,6 +62,7 @@ pub use pods::streams::{ContainerLocation, PodAccess, PodLocation};
 pub use read::items::Items;
 pub use read::watch::{WatchEvent, WatchStream};
 use serde_json::Value;
+pub use storage::stamp::Stamp;
 use tokio::time::Instant;
 pub use write::apply::{ApplyConfiguration, ApplyOutcome};
 pub use xebec_kinds::patch::PatchKind;
@@ -74,7 +75,7 @@ use crate::authn::service_account::Issuers;
 use crate::authz::Attributes;
 // The registry's request and response types.
 pub use crate::backend::Backend;
-use crate::cache::Cache;
+use crate::cache::{Cache, CachedObject};
 pub use crate::cache::{DeleteOutcome, Listing, Stored, keys};
 pub use crate::environment::{Environment, SystemEnvironment, rfc3339};
 pub use crate::outbound::node_error;
@@ -92,6 +93,27 @@ pub struct Registry {
 impl Registry {
     pub fn new(parts: RegistryParts) -> Registry {
         Registry { components: Arc::new(Components::new(parts)) }
+    }
+
+    /// Adds a [`Stamp`] to every later write.
+    pub fn stamp_writes(&self) {
+        self.components.storage.stamp_clock.get_or_init(|| self.components.environment.clone());
+    }
+
+    /// Converts objects that were stored earlier to the scope's version, and returns those that the options select. The
+    /// caller has authorized the request.
+    pub async fn select_past(
+        &self,
+        cx: &RequestContext,
+        scope: &Scope,
+        options: &ListOptions,
+        mut objects: Vec<Stored>,
+    ) -> Result<Vec<Stored>, Status> {
+        objects.retain(|stored| options.labels.matches(&stored.object.meta().labels));
+        let mut objects = self.components.reader.converter.all_in_version(scope.kind, objects, cx.deadline).await?;
+        objects
+            .retain(|stored| CachedObject::new(stored.clone()).matches(scope.kind, &options.labels, &options.fields));
+        Ok(objects)
     }
 
     /// The watch cache that this registry reads.

@@ -29,6 +29,8 @@ pub struct RequestContext {
     pub annotations: Annotations,
     /// Where the write is counted while it waits for a webhook.
     pub(crate) stalled: StalledWrites,
+    /// The caller who acts as `user`.
+    pub(crate) impersonator: Option<Arc<User>>,
     /// No extension moves the deadline beyond this.
     limit: Option<Instant>,
 }
@@ -36,7 +38,7 @@ pub struct RequestContext {
 impl RequestContext {
     pub fn new(user: Arc<User>, deadline: Instant) -> RequestContext {
         let (warnings, annotations, stalled) = Default::default();
-        RequestContext { user, deadline, warnings, annotations, stalled, limit: None }
+        RequestContext { user, deadline, warnings, annotations, stalled, impersonator: None, limit: None }
     }
 
     /// Sets a limit beyond which webhooks cannot extend the deadline.
@@ -59,6 +61,12 @@ impl RequestContext {
     /// Returns the context for a write by the masters themselves.
     pub fn internal() -> RequestContext {
         RequestContext::new(Arc::new(User::api_server()), Instant::now() + INTERNAL_WRITE_TIMEOUT)
+    }
+
+    /// Sets the caller who acts as the user, for the history.
+    #[must_use]
+    pub fn impersonated_by(self, impersonator: Option<Arc<User>>) -> RequestContext {
+        RequestContext { impersonator, ..self }
     }
 
     /// Uses the annotations that the audit layer attached to the request, if any.

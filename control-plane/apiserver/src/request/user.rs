@@ -12,6 +12,8 @@ pub const ANONYMOUS: &str = "system:anonymous";
 pub const MASTERS: &str = "system:masters";
 /// The user that applies the masters' manifest directories, and the role that permits it.
 pub const MANIFESTS: &str = "system:manifests";
+/// The user that starts and reverts safe rollouts, and the role that permits it.
+pub const SAFE_ROLLOUTS: &str = "system:safe-rollouts";
 
 /// The user that queries metrics servers for autoscalers.
 pub const AUTOSCALER: &str = "system:serviceaccount:kube-system:horizontal-pod-autoscaler";

@@ -108,7 +108,8 @@ async fn dispatch(state: Arc<RestState>, summaries: Summaries, mut request: Requ
         let user = request.extensions().get::<Arc<User>>().cloned().ok_or_else(Status::unauthorized)?;
         let now = Instant::now();
         let cx = RequestContext::new(user, now + limit.min(REQUEST_TIMEOUT)).limited_to(now + limit);
-        Ok::<_, Status>(cx.with_annotations(request.extensions().get()))
+        let impersonator = request.extensions().get::<crate::authn::Impersonator>().map(|caller| caller.0.clone());
+        Ok::<_, Status>(cx.with_annotations(request.extensions().get()).impersonated_by(impersonator))
     };
     if let Some(remote) = aggregated::find(&state, request.uri().path()) {
         return aggregated::serve(&state, &context(&request)?, &remote, &line, request).await;

@@ -10,6 +10,7 @@
 
 pub(crate) mod administrator;
 pub mod client;
+pub mod history;
 pub(crate) mod lines;
 pub mod load;
 pub mod report;

@@ -6,3 +6,4 @@ pub(crate) mod ordinary_events;
 pub(crate) mod pod_churn;
 pub(crate) mod real_networks;
 pub(crate) mod rolling_restart;
+pub(crate) mod safe_rollouts;

@@ -19,7 +19,7 @@ pub(crate) async fn run(connection: &Connection, arguments: GetArguments) -> Res
         return raw::get(connection, path).await;
     }
     let (session, kinds, manifests) = files::open(connection, &arguments.files).await?;
-    let session = session.stale(arguments.stale).with_page_size(arguments.chunk_size);
+    let session = session.stale(arguments.stale).at(arguments.at).with_page_size(arguments.chunk_size);
     let mut selected = match manifests.is_empty() {
         true => kinds.select(&arguments.what)?,
         false => files::selected(&kinds, &manifests)?,

@@ -1,7 +1,7 @@
 //! Implements `xebec why`: prints one sentence on why an object is not running and one on how to fix it.
 //!
-//! This module fetches the data of pods and workloads. `crash_logs`, `service` and `ingress` fetch their own; the other
-//! submodules only interpret.
+//! This module fetches the data of pods and workloads. `crash_logs`, `last_change`, `service` and `ingress` fetch their
+//! own; the other submodules only interpret.
 
 mod claim;
 mod conditions;
@@ -10,6 +10,7 @@ mod crash_logs;
 mod finding;
 mod image;
 mod ingress;
+pub(in crate::commands) mod last_change;
 mod pod;
 mod pod_context;
 mod probe;
@@ -50,7 +51,8 @@ pub(crate) async fn run(connection: &Connection, arguments: WhyArguments) -> Res
     let mut logs = CrashLogs::blocking();
     for (kind, object) in &objects {
         let scoped = object["metadata"]["namespace"].as_str().map(|namespace| session.in_namespace(namespace));
-        let result = explain(scoped.as_ref().unwrap_or(&session), &kinds, kind, object, &mut logs).await;
+        let scoped = scoped.as_ref().unwrap_or(&session);
+        let result = explain(scoped, &kinds, kind, object, &mut logs).await;
         if let Some(result) = explained.count_value("explained", result)? {
             // The context may name another namespace than `default`.
             let is_explicit = connection.namespace.is_some() || arguments.filter.all_namespaces;
@@ -60,6 +62,9 @@ pub(crate) async fn run(connection: &Connection, arguments: WhyArguments) -> Res
                 result
             };
             print_finding(&print::qualified_name(kind, print::name(object)), &result)?;
+            if let Some(change) = last_change::explain(scoped, &kinds, kind, object, &result).await {
+                print::line(&print::escape(&format!("{change}.")))?;
+            }
         }
     }
     explained.finish().and(found.finish())

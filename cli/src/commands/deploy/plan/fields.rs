@@ -12,17 +12,17 @@ const SERVER_SET_METADATA: [&str; 7] =
 
 /// A changed field.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct FieldChange {
+pub(in crate::commands) struct FieldChange {
     /// Such as `spec.template.spec.containers[app].image`.
-    pub(super) path: String,
+    pub(in crate::commands) path: String,
     /// The old and new value; `None` if the field is absent.
-    pub(super) values: [Option<Value>; 2],
+    pub(in crate::commands) values: [Option<Value>; 2],
     /// Whether it belongs to a Secret, so that neither value may be shown.
-    pub(super) is_secret: bool,
+    pub(in crate::commands) is_secret: bool,
 }
 
 /// Returns the user-specified fields that differ between `before` and `after`.
-pub(super) fn changed(before: &Value, after: &Value) -> Vec<FieldChange> {
+pub(in crate::commands) fn changed(before: &Value, after: &Value) -> Vec<FieldChange> {
     let mut found = Vec::new();
     let both = [before, after].map(user_fields);
     ComparedField { path: String::new(), is_secret: false }.compare(both.each_ref().map(Some), &mut found);
@@ -129,7 +129,7 @@ fn holds_secret(value: &Value) -> bool {
 }
 
 /// Returns the names of the items, if each has a unique one.
-fn names(items: &[Value]) -> Option<Vec<&str>> {
+pub(in crate::commands) fn names(items: &[Value]) -> Option<Vec<&str>> {
     let names: Vec<&str> = items.iter().map(|item| item["name"].as_str()).collect::<Option<_>>()?;
     let unique: BTreeSet<&str> = names.iter().copied().collect();
     (unique.len() == names.len()).then_some(names)

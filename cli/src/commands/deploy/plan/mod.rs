@@ -14,7 +14,8 @@ mod quotas;
 mod report;
 mod scheduling;
 
-pub(in crate::commands) use fields::is_unchanged;
+pub(in crate::commands) use fields::{FieldChange, changed as changed_fields, is_unchanged, names as item_names};
+pub(in crate::commands) use report::short as short_value;
 use std::process::ExitCode;
 
 use anyhow::Result;

@@ -136,7 +136,7 @@ fn field(field: &FieldChange) -> String {
 }
 
 /// Formats a value if it fits on one short line.
-fn short(value: &Value) -> Option<String> {
+pub(in crate::commands) fn short(value: &Value) -> Option<String> {
     let text = value.as_str().filter(|text| !text.is_empty()).map_or_else(|| value.to_string(), str::to_owned);
     (text.chars().count() <= MAX_VALUE_LENGTH && !text.contains('\n')).then_some(text)
 }

@@ -20,10 +20,11 @@ const LEGACY_NOTIFY_SOCKET: &str = "/run/xebec.notify";
 pub(super) const KUBECONFIG_SETTING: &str = "write-kubeconfig";
 /// The entries that a master creates in its data directory. A custom directory may hold other files too, including ones
 /// with names that agents use.
-const MASTER_ENTRIES: [&str; 10] = [
+const MASTER_ENTRIES: [&str; 11] = [
     "admin.kubeconfig",
     "api.json",
     "audit",
+    "history",
     LAST_COPIED_KUBECONFIG,
     "manifests",
     "masters.json",

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::super::rbac::GROUP;
 use super::{READ, role, rule};
-use crate::request::user::MANIFESTS;
+use crate::request::user::{MANIFESTS, SAFE_ROLLOUTS};
 
 const CERTIFICATES: &str = "certificates.k8s.io";
 /// The API groups for which metrics adapters authorize requests.
@@ -15,6 +15,13 @@ pub(super) fn roles() -> Vec<Value> {
         role("system:kube-scheduler", &scheduler_rules()),
         role("system:kube-controller-manager", &controller_rules()),
         role(MANIFESTS, &manifest_rules()),
+        role(
+            SAFE_ROLLOUTS,
+            &[
+                rule("apps", &["deployments", "statefulsets", "daemonsets"], &["patch"]),
+                rule("", &["pods"], &["delete"]),
+            ],
+        ),
         role(
             "system:controller:horizontal-pod-autoscaler",
             &METRICS.map(|group| rule(group, &["*"], &["get", "list"])),

@@ -16,7 +16,7 @@ use xebec_model::settings::{network_settings, security_settings};
 
 use super::rbac::GROUP;
 use crate::authz::cluster;
-use crate::request::user::{AUTHENTICATED, AUTOSCALER, MANIFESTS, MASTERS, UNAUTHENTICATED};
+use crate::request::user::{AUTHENTICATED, AUTOSCALER, MANIFESTS, MASTERS, SAFE_ROLLOUTS, UNAUTHENTICATED};
 
 const READ: [&str; 3] = ["get", "list", "watch"];
 const WRITE: [&str; 5] = ["create", "update", "patch", "delete", "deletecollection"];
@@ -99,7 +99,7 @@ fn basic_roles() -> [Value; 8] {
     ]
 }
 
-fn bindings() -> [Value; 14] {
+fn bindings() -> [Value; 15] {
     [
         binding("cluster-admin", "Group", &[MASTERS]),
         binding("system:discovery", "Group", &[AUTHENTICATED]),
@@ -113,6 +113,7 @@ fn bindings() -> [Value; 14] {
         binding("system:kube-scheduler", "User", &["system:kube-scheduler"]),
         binding("system:kube-controller-manager", "User", &["system:kube-controller-manager"]),
         binding(MANIFESTS, "User", &[MANIFESTS]),
+        binding(SAFE_ROLLOUTS, "User", &[SAFE_ROLLOUTS]),
         binding("system:controller:horizontal-pod-autoscaler", "User", &[AUTOSCALER]),
         binding(
             "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient",

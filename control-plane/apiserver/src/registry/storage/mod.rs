@@ -2,9 +2,10 @@
 
 pub(super) mod encryption;
 pub(super) mod reencryption;
+pub(super) mod stamp;
 pub(super) mod txn;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -14,9 +15,11 @@ use xebec_model::{Cause, Details, Reason, Status};
 use xebec_store::StoreError;
 
 use self::encryption::SecretEncryption;
+use self::stamp::Stamp;
 use self::txn::{CommitOutcome, NO_LEASE, WriteTxn};
 use crate::backend::Backend;
 use crate::cache::{Cache, Stored};
+use crate::environment::Environment;
 use crate::request::{RequestContext, Target};
 
 /// How long a read waits for a revision that this master has not applied yet.
@@ -27,6 +30,8 @@ pub(super) struct Storage {
     pub(super) encryption: Arc<SecretEncryption>,
     pub(super) store: Arc<dyn Backend>,
     pub(super) cache: Arc<Cache>,
+    /// The clock for [`Stamp`]s. Writes are stamped once it is set.
+    pub(super) stamp_clock: OnceLock<Arc<dyn Environment>>,
 }
 
 impl Storage {
@@ -62,7 +67,10 @@ impl Storage {
     }
 
     pub(super) async fn commit(&self, cx: &RequestContext, write: WriteTxn) -> Result<CommitOutcome, Status> {
-        let write = self.encryption.encrypted(write)?;
+        let mut write = self.encryption.encrypted(write)?;
+        if let Some(clock) = self.stamp_clock.get() {
+            write.stamp(|| Stamp::put(cx, clock.now()));
+        }
         let (store, frees_space) = (&self.store, write.frees_space);
         let outcome = match frees_space {
             true => store.txn_freeing(write.into_txn(), cx.deadline).await,

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use xebec_kv::{Compare, Op, Operand, Relation, Txn};
 use xebec_model::Object;
 
+use crate::cache::keys;
+
 /// The lease id of keys that do not expire.
 pub(super) const NO_LEASE: u64 = 0;
 
@@ -102,6 +104,13 @@ impl WriteTxn {
             Op::Put { key, value, .. } => Some((&*key, value)),
             _ => None,
         })
+    }
+
+    /// Adds the stamp if the object, which comes first, has a history.
+    pub(super) fn stamp(&mut self, put: impl FnOnce() -> Op) {
+        if matches!(self.ops.first(), Some(Op::Put { key, .. } | Op::Delete { key }) if keys::has_history(key)) {
+            self.ops.push(put());
+        }
     }
 
     pub(super) fn into_txn(self) -> Txn {

@@ -1,0 +1,108 @@
+//! Lists the entries that match a query, newest first.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use prost::Message;
+use xebec_apiserver::cache::keys::{self, ObjectKey};
+use xebec_apiserver::encryption::Keyring;
+use xebec_proto::v1::{HistoryEntry, JournalRecord, ListHistoryRequest, ListHistoryResponse, Target};
+
+use crate::database::{Reader, Topic};
+use crate::error::Result;
+use crate::secrets;
+use crate::viewer::Viewer;
+
+/// A page ends after this many blocks even if nothing matched, so that no filter makes one request read everything.
+const MAX_BLOCKS: usize = 1_000;
+
+pub(crate) struct Query {
+    pub(crate) request: ListHistoryRequest,
+    pub(crate) target: Target,
+    /// Set if the target is one object.
+    pub(crate) key: Option<Bytes>,
+}
+
+impl Query {
+    pub(crate) fn run(&self, reader: &Reader, viewer: &Viewer, keyring: &Keyring) -> Result<ListHistoryResponse> {
+        let newest = viewer.state.revision();
+        let through = if self.request.through == 0 { newest } else { self.request.through.min(newest) };
+        let oldest = reader.last_until(self.request.since_ms.saturating_sub(1))?;
+        let limit = if self.request.limit == 0 { usize::MAX } else { self.request.limit as usize };
+        let mut visible_from = HashMap::new();
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        let mut next = through;
+        for _ in 0..MAX_BLOCKS {
+            let mut records = self.next_block(reader, next)?;
+            records.retain(|record| oldest < record.revision && record.revision <= next);
+            next = records.first().map_or(0, |first| first.revision - 1);
+            records.retain(|record| self.matches(record, viewer, &mut visible_from));
+            while let Some(record) = records.pop_if(|_| entries.len() < limit && bytes < Reader::PAGE_BYTES) {
+                // A slice would keep its whole block in memory.
+                let [key, before, after] =
+                    [&record.key, &record.before, &record.after].map(|part| Bytes::copy_from_slice(part));
+                bytes += record.encoded_len();
+                entries.push(entry(secrets::masked(keyring, JournalRecord { key, before, after, ..record })));
+            }
+            next = records.last().map_or(next, |left_over| left_over.revision);
+            if next == 0 || !records.is_empty() {
+                break;
+            }
+        }
+        Ok(ListHistoryResponse { entries, gaps: reader.gaps(next.max(oldest), through)?, next })
+    }
+
+    /// The last block up to the revision that can have a match.
+    fn next_block(&self, reader: &Reader, revision: u64) -> Result<Vec<JournalRecord>> {
+        let found = match &self.key {
+            Some(key) => reader.last_of_object(key, revision)?,
+            None => self.last_with_all_topics(reader, revision)?,
+        };
+        found.map_or(Ok(Vec::new()), |revision| reader.block_at(revision))
+    }
+
+    fn last_with_all_topics(&self, reader: &Reader, mut revision: u64) -> Result<Option<u64>> {
+        let Target { group, resource: plural, namespace, .. } = &self.target;
+        let topics = [
+            Some(if self.request.include_routine { Topic::Namespace(namespace) } else { Topic::Notable(namespace) }),
+            (!plural.is_empty()).then_some(Topic::Kind { group, plural, namespace }),
+            (!self.request.user.is_empty()).then_some(Topic::User(&self.request.user)),
+        ];
+        // One round skips most; the caller checks the block's records in any case.
+        for topic in topics.into_iter().flatten() {
+            let Some(block) = reader.last_with_topic(&topic.key(), revision)? else { return Ok(None) };
+            revision = block;
+        }
+        Ok(Some(revision))
+    }
+
+    /// `visible_from` caches the permissions for each kind in each namespace.
+    fn matches(&self, record: &JournalRecord, viewer: &Viewer, visible_from: &mut HashMap<Vec<u8>, u64>) -> bool {
+        let Some(key) = keys::parse(&record.key) else { return false };
+        let Query { request, target, .. } = self;
+        let allows = |filter: &str, value: &str| filter.is_empty() || filter == value;
+        let is_selected = (target.resource.is_empty() || (target.resource == key.plural && target.group == key.group))
+            && allows(&target.namespace, key.namespace.unwrap_or_default())
+            && allows(&target.name, key.name)
+            && (allows(&request.user, &record.user) || request.user == record.impersonator)
+            && (request.include_routine || !record.routine);
+        if !is_selected {
+            return false;
+        }
+        let scope = record.key[..record.key.len() - key.name.len()].to_vec();
+        let authorize = || viewer.visible_from(&ObjectKey { name: &target.name, ..key }).unwrap_or(u64::MAX);
+        *visible_from.entry(scope).or_insert_with(authorize) <= record.revision
+    }
+}
+
+pub(crate) fn entry(record: JournalRecord) -> HistoryEntry {
+    let target = keys::parse(&record.key).map(|key| Target {
+        group: key.group.to_owned(),
+        resource: key.plural.to_owned(),
+        namespace: key.namespace.unwrap_or_default().to_owned(),
+        name: key.name.to_owned(),
+        ..Target::default()
+    });
+    HistoryEntry { target, record: Some(record) }
+}
