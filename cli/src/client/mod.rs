@@ -27,7 +27,7 @@ use masters::MasterCache;
 use notices::Notices;
 pub(crate) use notices::warnings;
 pub(crate) use objects::{Applier, CREATE_FIELD_MANAGER, FIELD_MANAGER, ListQuery, has_code, is_transient};
-pub(crate) use retry::is_connection_error;
+pub(crate) use retry::{conflict_pauses, is_connection_error};
 use serde_json::Value;
 pub(crate) use traced::RequestTrace;
 use xebec_control_plane::server::console::ConsoleCaller;

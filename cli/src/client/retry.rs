@@ -38,6 +38,11 @@ fn is_retryable_rejection(error: &Status) -> bool {
     is_busy && has_retry_after && !error.message().contains(UNKNOWN_OUTCOME)
 }
 
+/// The pauses after write conflicts. They outlast the burst of status updates that follows the change of a workload.
+pub(crate) fn conflict_pauses() -> impl Iterator<Item = Duration> {
+    (0..8).map(|attempt| Duration::from_millis(20 << attempt))
+}
+
 #[cfg(test)]
 mod tests {
     use tonic::ConnectError;

@@ -34,9 +34,6 @@ use crate::commands::{files, list_of, show_as};
 use crate::manifest::{Manifest, without_server_fields};
 use crate::{merge, print};
 
-/// Attempts to take over field ownership of an object that is being written concurrently.
-const TAKEOVER_ATTEMPTS: usize = 5;
-
 /// Applies the manifests in file order.
 pub(crate) async fn run(connection: &Connection, mut arguments: ApplyArguments) -> Result<()> {
     if let Some(command) = arguments.last.take() {
@@ -256,10 +253,11 @@ fn api_status(error: &anyhow::Error) -> Option<Value> {
 /// Takes over field ownership and returns the updated object. On a conflict, rereads the object and retries.
 async fn take_over(session: &Session, target: &Target, found: Option<Value>, manager: &str) -> Result<Option<Value>> {
     let Some(mut object) = found else { return Ok(None) };
-    for _ in 0..TAKEOVER_ATTEMPTS {
+    for pause in client::conflict_pauses() {
         let Some(patch) = takeover::patch(&object, manager) else { break };
         object = match session.patch(target.clone(), Type::Json, &patch, false).await {
             Err(error) if client::has_code(&error, tonic::Code::Aborted) => {
+                tokio::time::sleep(pause).await;
                 session.get(target.clone(), Representation::Object).await?
             }
             patched => patched.context("take ownership of fields set by earlier commands")?,

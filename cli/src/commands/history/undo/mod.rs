@@ -18,9 +18,6 @@ use crate::client::{self, Kinds, Session};
 use crate::commands::debugging::why::ignore_forbidden;
 use crate::print;
 
-/// A controller may write the status between the read and the write.
-const MAX_ATTEMPTS: usize = 8;
-
 #[derive(Serialize)]
 pub(in crate::commands) struct Plan {
     entry: Entry,
@@ -73,7 +70,7 @@ pub(crate) async fn run(connection: &Connection, arguments: UndoEntryArguments) 
 
 /// Carries out the plan if it still has the `approved` outline. Without one, this is a dry run.
 pub(in crate::commands) async fn undo(session: &Session, revision: u64, approved: Option<&str>) -> Result<Plan> {
-    for _ in 0..MAX_ATTEMPTS {
+    for pause in client::conflict_pauses() {
         let plan = Plan::new(session, revision).await?;
         ensure!(
             approved.is_none_or(|outline| outline == plan.outline()),
@@ -81,7 +78,7 @@ pub(in crate::commands) async fn undo(session: &Session, revision: u64, approved
             plan.entry.object
         );
         match plan.execute(session, approved.is_none()).await {
-            Err(error) if client::has_code(&error, Code::Aborted) => {}
+            Err(error) if client::has_code(&error, Code::Aborted) => tokio::time::sleep(pause).await,
             Err(error) if client::has_code(&error, Code::NotFound) && matches!(plan.write, Write::Create { .. }) => {
                 let namespace = &plan.target.namespace;
                 bail!(
