@@ -13,8 +13,8 @@ use xebec_store::ApplyObserver;
 
 const MAX_QUEUED_BYTES: u64 = 64 << 20;
 const BATCH_BYTES: u64 = 8 << 20;
-/// Changes are collected for this long, so that they share a commit.
-const BATCH_TIME: Duration = Duration::from_secs(1);
+/// Changes are collected for this long, so that they share a commit. A query does not wait for it.
+const BATCH_TIME: Duration = Duration::from_secs(5);
 /// Well within the five minutes for which the store can repeat its changes after a crash.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
