@@ -15,9 +15,9 @@ use crate::{cargo, tools};
 
 const VERSION: &str = "0.51.0";
 /// The release to compare with.
-const BASELINE: &str = "c5888d15";
-/// Releases 8f60ec3c and c5888d15 disagree here, and the deprecated path keeps the older form; see the changelog.
-const ACCEPTED: &str = "xebec_node_plan::static_pods::manifest::read now takes 2 parameters instead of 3,";
+const BASELINE: &str = "aab67e90";
+/// The beginnings of findings that the changelog explains.
+const ACCEPTED: &[&str] = &[];
 /// The settings that the tool itself uses, because rustdoc's JSON output is unstable.
 const JSON_OUTPUT: [(&str, &str); 2] = [
     ("RUSTC_BOOTSTRAP", "1"),
@@ -42,7 +42,7 @@ pub(crate) fn run() -> Result<()> {
         check.arg("--baseline-rustdoc").arg(baseline.join(&file)).arg("--current-rustdoc").arg(current.join(&file));
         let output = check.output().context("start cargo-semver-checks")?;
         let report = String::from_utf8_lossy(&output.stdout);
-        if !output.status.success() && !is_accepted(&report) {
+        if !output.status.success() && !is_accepted(&report, ACCEPTED) {
             eprintln!("{report}{}", String::from_utf8_lossy(&output.stderr));
             broken.push(name.as_str());
         }
@@ -56,11 +56,11 @@ pub(crate) fn run() -> Result<()> {
     Ok(())
 }
 
-/// Whether the accepted difference is a report's only finding. A tool that failed to run reports none.
-fn is_accepted(report: &str) -> bool {
+/// Whether an accepted difference is a report's only finding. A tool that failed to run reports none.
+fn is_accepted(report: &str, accepted: &[&str]) -> bool {
     let lists = report.split("Failed in:\n").skip(1);
     let findings: Vec<&str> = lists.flat_map(|list| list.lines().take_while(|line| !line.is_empty())).collect();
-    matches!(findings.as_slice(), [finding] if finding.trim_start().starts_with(ACCEPTED))
+    matches!(findings.as_slice(), [finding] if accepted.iter().any(|start| finding.trim_start().starts_with(start)))
 }
 
 /// Documents the release once for each compiler, because both sides need the same JSON format.
@@ -111,7 +111,9 @@ mod tests {
 
     #[test]
     fn accepted_difference_hides_no_other_failure() {
-        let accepted = format!("--- failure ---\n\nFailed in:\n  {ACCEPTED} in compat.rs:468\n");
+        let finding = "read now takes 2 parameters instead of 3,";
+        let is_accepted = |report: &str| is_accepted(report, &[finding]);
+        let accepted = format!("--- failure ---\n\nFailed in:\n  {finding} in compat.rs:468\n");
         let other = "  field ServerConfig.extra in config.rs:9\n";
         assert!(is_accepted(&accepted));
         assert!(!is_accepted(&format!("{accepted}{other}")));
