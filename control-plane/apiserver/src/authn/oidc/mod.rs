@@ -16,6 +16,8 @@ mod provider;
 #[cfg(test)]
 mod tests;
 mod token;
+#[cfg(test)]
+mod token_tests;
 
 use std::fmt;
 use std::sync::Arc;

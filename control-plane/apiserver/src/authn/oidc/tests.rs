@@ -1,4 +1,4 @@
-//! Tests of invalid configurations. `cli/console/tests/sign-in` tests tokens, with a real provider.
+//! Tests of invalid configurations.
 
 use serde_json::{Value, json};
 
