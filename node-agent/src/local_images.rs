@@ -9,6 +9,7 @@ use xebec_node_plan::images::gc::StoredImage;
 pub use xebec_node_plan::images::local::LocalImage;
 use xebec_node_plan::images::local::{listed, removed_with};
 use xebec_node_plan::images::{normalize, required_by};
+use xebec_proto::task;
 
 use crate::containerd::{Containerd, Runtime, RuntimeError, Settings, socket};
 use crate::image_format::archive::ArchiveError;
@@ -79,7 +80,7 @@ impl LocalImages {
         let scratch = Scratch::create_in(&self.layout.images())?;
         let path = scratch.path().join("received.tar");
         let file = path.clone();
-        let copied = tokio::task::spawn_blocking(move || {
+        let copied = task::spawn_blocking(move || {
             std::fs::File::create(&file).and_then(|mut file| std::io::copy(&mut source, &mut file))
         });
         let copied = copied.await.map_err(ImportError::Reader)?;

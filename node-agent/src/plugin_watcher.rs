@@ -26,6 +26,7 @@ use xebec_proto::log_retry;
 use xebec_proto::plugin_registration::registration_client::RegistrationClient;
 use xebec_proto::plugin_registration::{InfoRequest, RegistrationStatus};
 use xebec_proto::retries::FailureStreak;
+use xebec_proto::task;
 use xebec_proto::ticks::every;
 
 use crate::plugins::{PluginError, REGISTRATION_TIMEOUT, RegisteredPlugins, SocketIdentity, Sockets, call};
@@ -93,7 +94,7 @@ impl PluginWatcher {
             let (handlers, path) = (self.handlers.clone(), socket.clone());
             self.registrations
                 .entry(socket)
-                .or_insert_with(|| (identity, tokio::spawn(register_with_retries(handlers, path))));
+                .or_insert_with(|| (identity, task::spawn(register_with_retries(handlers, path))));
         }
     }
 

@@ -17,6 +17,7 @@ use xebec_node_network::NetworkError;
 use xebec_node_network::cni;
 pub use xebec_node_plan::node::uninstall::Installation;
 use xebec_node_plan::node::uninstall::{Process, Signal, signals};
+use xebec_proto::task;
 
 pub use crate::compat::deprecated_uninstall_aliases::*;
 use crate::config::AgentConfig;
@@ -102,7 +103,7 @@ async fn remove_traces(marks: &Installation, has_var_log_links: bool) -> Result<
     xebec_node_network::uninstall::remove().await?;
     remove_cgroups(&marks.root_cgroup).await?;
     let data_dirs = marks.data_dirs.clone();
-    let cleared = tokio::task::spawn_blocking(move || {
+    let cleared = task::spawn_blocking(move || {
         if has_var_log_links {
             logs::remove_var_log_links(Path::new(VAR_LOG)).map_err(cannot_remove(Path::new(VAR_LOG)))?;
         }

@@ -6,6 +6,7 @@
 //!   (Raft member IDs), [`node_tls`] (TLS between nodes).
 //! - Errors and warnings: [`status`], [`causes`], [`warnings`], [`retries`].
 //! - Node helpers: [`static_pod`] (UIDs of static pods), [`metrics`] (Prometheus text format).
+//! - Tasks that are quick to compile: [`task`].
 //! - Driver APIs: [`csi`], [`dra`], [`plugin_registration`].
 //!
 //! tonic's types are confined to this crate and to the code that serves these APIs.
@@ -25,6 +26,7 @@ pub mod metrics;
 pub mod percent;
 pub mod retries;
 pub mod session;
+pub mod task;
 pub mod ticks;
 pub mod token;
 pub mod validity;

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::{SignedDuration, Timestamp};
 use rustls::ClientConfig;
 use tokio::sync::Mutex;
+use xebec_proto::task;
 use xebec_proto::tls::{ClientIdentity, client_config, system_config, unverified_config};
 
 use super::credential_headers::CredentialHeaders;
@@ -81,7 +82,7 @@ impl Identity {
 
     async fn renew(&self, old: &ActiveCredential) -> Result<ActiveCredential> {
         let source = old.proof.source.clone().context("the credential has no plugin or token file to refresh from")?;
-        let proof = tokio::task::spawn_blocking(move || source.renew()).await??;
+        let proof = task::spawn_blocking(move || source.renew()).await??;
         ensure!(proof.source.is_some(), "the token file is empty or missing");
         let tls = if proof.certificate == old.proof.certificate { old.tls.clone() } else { tls(&self.trust, &proof)? };
         ActiveCredential::new(proof, tls)

@@ -23,6 +23,7 @@ use xebec_node_agent::{
     TopologyPolicy, TopologyScope,
 };
 use xebec_node_network::cni::CniConfig;
+use xebec_proto::task;
 
 use super::signals::Signals;
 use super::{kubelet_options, log, notify};
@@ -51,7 +52,7 @@ pub(crate) async fn run(arguments: AgentArguments) -> Result<()> {
     log::announce_build();
     let stop_requested = Arc::new(Notify::new());
     let (stop_sender, stop_receiver) = (stop_requested.clone(), stop_requested.clone());
-    tokio::spawn(async move {
+    task::spawn(async move {
         signals.wait().await;
         stop_sender.notify_one();
     });

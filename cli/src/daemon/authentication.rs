@@ -11,6 +11,7 @@ use xebec_apiserver::authn::service_account::Issuers;
 use xebec_apiserver::blocking::run_blocking;
 use xebec_cli_input::text;
 use xebec_model::encoding::decode;
+use xebec_proto::task;
 
 use crate::args::ServerArguments;
 use crate::settings;
@@ -37,7 +38,7 @@ pub(super) fn start(settings: &ServerArguments) -> Result<Arc<OidcAuthenticator>
     apply(&authenticator, settings, document.clone())?;
     // A pipe can be read only once.
     if settings.authentication_config.iter().chain(&settings.oidc_ca_file).any(|path| path.is_file()) {
-        tokio::spawn(follow(authenticator.clone(), settings.clone(), document));
+        task::spawn(follow(authenticator.clone(), settings.clone(), document));
     }
     Ok(authenticator)
 }

@@ -10,6 +10,7 @@ use axum::Router;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use xebec_control_plane::server::Master;
+use xebec_proto::task;
 use xebec_proto::tls::{certificates, private_key, provider};
 
 use crate::args::ServerArguments;
@@ -50,7 +51,7 @@ impl ConsoleSettings {
         let tcp = TcpListener::bind(self.address).with_context(|| format!("--console-listen {}", self.address))?;
         tcp.set_nonblocking(true)?;
         if let Some(files) = self.certificate.clone() {
-            tokio::spawn(files.reload());
+            task::spawn(files.reload());
         }
         Ok(ConsoleListener {
             tcp,

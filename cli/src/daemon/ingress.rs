@@ -14,6 +14,7 @@ use tonic::{Status, Streaming};
 use xebec_ingress::proxy::{Config, Listeners, Proxy};
 use xebec_ingress::watch::{self, ApiError, ApiSession, Connector};
 use xebec_model::networking::ingress_class::PROXY_STATUS_PORT;
+use xebec_proto::task;
 use xebec_proto::v1::{Target, WatchEvent, WatchRequest};
 
 use super::log;
@@ -42,7 +43,7 @@ pub(crate) async fn run(connection: Connection) -> Result<()> {
     };
     let config = Config { connections: connections()?, notice: SHUTDOWN_DELAY, drain: DRAIN_TIMEOUT };
     let proxy = Arc::new(Proxy::start(listeners, config).context("start the proxy")?);
-    let sync_task = tokio::spawn(watch::run(Box::new(connection), proxy.clone()));
+    let sync_task = task::spawn(watch::run(Box::new(connection), proxy.clone()));
     signals.wait().await;
     proxy.shutdown().await;
     sync_task.abort();

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use tokio::signal::unix::{SignalKind, signal};
+use xebec_proto::task;
 
 /// Listeners for SIGTERM and SIGINT, which request a graceful shutdown.
 pub(crate) struct Signals {
@@ -20,7 +21,7 @@ impl Signals {
     pub(crate) async fn wait(mut self) {
         self.next().await;
         tracing::info!("received termination signal; shutting down");
-        tokio::spawn(async move {
+        task::spawn(async move {
             self.next().await;
             tracing::warn!("received a second signal; exiting immediately");
             std::process::exit(1);

@@ -15,6 +15,7 @@ use xebec_kinds::kinds::NODE;
 use xebec_model::Status;
 use xebec_model::networking::family::Cidrs;
 use xebec_proto::session::HeartbeatInterval;
+use xebec_proto::task;
 use xebec_proto::v1::node_down::Message;
 use xebec_proto::v1::{
     HeardNodes, NodeUsage, OpenStream, RenewCertificate, TrustedAuthorities, UsageWanted, open_stream,
@@ -126,9 +127,9 @@ impl NodeHub {
             warnings,
         });
         let tasks = vec![
-            tokio::spawn(Projector::new(shared.clone()).run(receiver)),
-            tokio::spawn(keep_alive::record_progress(shared.clone())),
-            tokio::spawn(quorum::watch(shared.clone())),
+            task::spawn(Projector::new(shared.clone()).run(receiver)),
+            task::spawn(keep_alive::record_progress(shared.clone())),
+            task::spawn(quorum::watch(shared.clone())),
         ];
         NodeHub { shared, started: Instant::now(), _tasks: Arc::new(Tasks(tasks)) }
     }

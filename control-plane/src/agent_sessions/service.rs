@@ -8,6 +8,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use xebec_apiserver::authn::User;
+use xebec_proto::task;
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::nodes_server::Nodes;
 use xebec_proto::v1::{FindImageRequest, FindImageResponse, Hello, NodeUp, StreamFrame};
@@ -44,7 +45,7 @@ impl Nodes for NodesService {
         caller.check_unique(&self.shared, &hello.node_name).await?;
         let (outbox, stream) = outbox::channel();
         let session = Session::start(self.shared.clone(), caller, hello, outbox)?;
-        tokio::spawn(session.run(inbound));
+        task::spawn(session.run(inbound));
         Ok(Response::new(stream))
     }
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tonic::{Status, Streaming};
 use xebec_model::networking::family::Family;
 use xebec_proto::session::{DEAD_TIMEOUT, HeartbeatInterval};
+use xebec_proto::task;
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::{Heartbeat, Hello, NodeUp, Subscribe, Welcome, node_down};
 
@@ -171,7 +172,7 @@ impl Session {
         self.reports = Some(reports);
         let (shared, node, id) = (self.shared.clone(), self.node.clone(), self.id);
         let outbox = self.outbox.clone();
-        let before = self.subscribing.replace(tokio::spawn(async move {
+        let before = self.subscribing.replace(task::spawn(async move {
             if !subscribe(&shared, &node, id, request).await {
                 outbox.close();
             }

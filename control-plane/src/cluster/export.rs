@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
+use xebec_proto::task;
 use xebec_proto::v1::{SnapshotEnd, SnapshotPart};
 use xebec_store::Store;
 
@@ -21,7 +22,7 @@ type PartSender = mpsc::Sender<Result<SnapshotPart, Status>>;
 pub(super) fn parts(store: &Store) -> ReceiverStream<Result<SnapshotPart, Status>> {
     let (parts, reader) = mpsc::channel(MAX_BUFFERED_PARTS);
     let (revision, chunks) = store.export_with_revision();
-    tokio::spawn(async move {
+    task::spawn(async move {
         if send(chunks, revision, &parts).await.is_none() {
             tracing::info!("client stopped reading the state export");
         }

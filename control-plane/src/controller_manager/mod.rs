@@ -65,6 +65,7 @@ use xebec_apiserver::registry::Registry;
 use xebec_controllers::{ClockReading, ClusterState, Key, Outcome, Settings};
 use xebec_proto::log_retry;
 use xebec_proto::retries::FailureStreak;
+use xebec_proto::task::JoinSetExt;
 use xebec_store::Leadership;
 
 use self::controllers::Controllers;
@@ -121,7 +122,7 @@ async fn run_terms(deps: RuntimeDeps) {
         let number = term.number;
         tracing::info!(term = number, "became leader; starting scheduler and controllers");
         let mut tasks = JoinSet::new();
-        tasks.spawn(run_term(deps.clone(), term.clone()));
+        tasks.spawn_boxed(run_term(deps.clone(), term.clone()));
         tokio::select! {
             result = tasks.join_next() => {
                 tracing::error!(ended = ?result, "leader tasks ended unexpectedly; restarting");
@@ -146,9 +147,9 @@ async fn run_term(deps: Arc<RuntimeDeps>, term: Term) {
     let (recorder, event_writer) = recorder(deps.registry.clone(), AUTHOR);
     let term_deps = TermDeps { deps, term, recorder };
     let mut tasks = JoinSet::new();
-    tasks.spawn(event_writer);
-    tasks.spawn(run_controllers(term_deps.clone()));
-    tasks.spawn(run_scheduler(term_deps));
+    tasks.spawn_boxed(event_writer);
+    tasks.spawn_boxed(run_controllers(term_deps.clone()));
+    tasks.spawn_boxed(run_scheduler(term_deps));
     tasks.join_next().await;
 }
 

@@ -8,6 +8,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use xebec_apiserver::registry::{ContainerLocation, PodAccess, RequestContext, node_error};
 use xebec_model::{Status, Subresource};
+use xebec_proto::task;
 use xebec_proto::v1::stream_frame::Frame;
 use xebec_proto::v1::{
     AttachStream, ExecInput, ExecOpen, ExecOutput, ExecStream, OpenStream, StreamFrame, StreamSize, exec_input,
@@ -32,7 +33,7 @@ impl ObjectsService {
         }
         let exec = ExecStream { command: open.command.clone(), stdin: open.stdin, tty: open.tty };
         let (input, outputs) = self.connect(cx, open, Subresource::Exec, open_stream::Kind::Exec(exec)).await?;
-        tokio::spawn(async move { forward_input(inputs, &input).await });
+        task::spawn(async move { forward_input(inputs, &input).await });
         Ok(outputs)
     }
 
@@ -48,7 +49,7 @@ impl ObjectsService {
         }
         let attach = AttachStream { stdin: open.stdin, tty: open.tty };
         let (input, outputs) = self.connect(cx, open, Subresource::Attach, open_stream::Kind::Attach(attach)).await?;
-        tokio::spawn(async move {
+        task::spawn(async move {
             forward_input(inputs, &input).await;
             input.closed().await;
         });

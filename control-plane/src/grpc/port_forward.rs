@@ -5,6 +5,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use xebec_apiserver::registry::{PodAccess, RequestContext, node_error};
 use xebec_model::{Status, Subresource};
+use xebec_proto::task;
 use xebec_proto::v1::stream_frame::Frame;
 use xebec_proto::v1::{
     OpenStream, PortForwardInput, PortForwardOpen, PortForwardOutput, PortForwardStream, StreamFrame, open_stream,
@@ -35,7 +36,7 @@ impl ObjectsService {
         let location = self.registry.locate_pod(cx, access, &target).await?;
         let stream = self.streams.open(&location.node, open_stream_message(open, location.uid), cx.deadline).await?;
         let NodeStream { input, output } = stream;
-        tokio::spawn(forward_input(inputs, input));
+        task::spawn(forward_input(inputs, input));
         Ok(Box::pin(futures::stream::unfold(Some((output, location.node)), next_output)))
     }
 }

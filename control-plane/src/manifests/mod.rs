@@ -32,6 +32,7 @@ use xebec_apiserver::request::User;
 use xebec_apiserver::request::user::MANIFESTS;
 use xebec_kinds::kinds::{CLUSTER_ROLE_BINDING, NAMESPACE};
 use xebec_model::Status;
+use xebec_proto::task;
 use xebec_proto::ticks::every;
 
 pub(crate) use self::reconciler::Members;
@@ -138,7 +139,7 @@ fn prerequisites_exist(cache: &Cache) -> bool {
 
 async fn scan(dir: &Path) -> DirListing {
     let root = dir.to_owned();
-    let mut scanning = tokio::task::spawn_blocking(move || DirListing::scan(&root));
+    let mut scanning = task::spawn_blocking(move || DirListing::scan(&root));
     let scanned = match tokio::time::timeout(SCAN_HANG_TIMEOUT, &mut scanning).await {
         Ok(scanned) => scanned,
         Err(_) => {

@@ -38,6 +38,7 @@ use xebec_apiserver::rest::RestState;
 use xebec_apiserver::{admission, aggregation, flow_control, rest};
 use xebec_controllers::Settings;
 use xebec_history::Location;
+use xebec_proto::task::TaskTrackerExt;
 use xebec_proto::v1::bootstrap_server::BootstrapServer;
 use xebec_proto::v1::cluster_server::ClusterServer;
 use xebec_proto::v1::history_server::HistoryServer;
@@ -142,31 +143,31 @@ impl Assembly<'_> {
         let serving = ServingMonitor::new(self.store, self.cache, &hub);
         let nodes: Arc<dyn NodeStreams> = Arc::new(hub.clone());
         dialler.set_node_streams(&nodes);
-        tasks.spawn(LivenessRelay::new(self.store, &hub, self.client).run(shutdown.clone()));
+        tasks.spawn_boxed(LivenessRelay::new(self.store, &hub, self.client).run(shutdown.clone()));
         let trust_distributor = TrustDistributor::new(hub.clone(), self.settings(), &self.pki.cas());
         let mut monitored_tasks = Tasks::new();
         let default_objects =
-            tasks.spawn(self.leader_objects(&registry, &trust_distributor, &serving).run(shutdown.clone()));
+            tasks.spawn_boxed(self.leader_objects(&registry, &trust_distributor, &serving).run(shutdown.clone()));
         monitored_tasks.insert(Task::DefaultObjects, default_objects.abort_handle());
-        tasks.spawn(self.secrets.clone().run(registry.clone(), shutdown.clone()));
+        tasks.spawn_boxed(self.secrets.clone().run(registry.clone(), shutdown.clone()));
         if let Some(encryption) = self.config.network_encryption {
-            tasks.spawn(network_settings::set(registry.clone(), encryption, shutdown.clone()));
+            tasks.spawn_boxed(network_settings::set(registry.clone(), encryption, shutdown.clone()));
         }
-        tasks.spawn(self.certificate_signer(&registry, &authorizer).run(shutdown.clone()));
+        tasks.spawn_boxed(self.certificate_signer(&registry, &authorizer).run(shutdown.clone()));
         let certificates = self.certificates(&hub);
-        tasks.spawn(self.certificate_warnings(&registry, &certificates).run(shutdown.clone()));
+        tasks.spawn_boxed(self.certificate_warnings(&registry, &certificates).run(shutdown.clone()));
         let aggregator = self.aggregator(&registry, &dialler, (tasks, &mut monitored_tasks), shutdown);
         let runtime = self.runtime(&registry, &hub, &aggregator, &trust_distributor);
-        let controllers = tasks.spawn(controller_manager::run(runtime, shutdown.clone().cancelled_owned()));
+        let controllers = tasks.spawn_boxed(controller_manager::run(runtime, shutdown.clone().cancelled_owned()));
         monitored_tasks.insert(Task::Controllers, controllers.abort_handle());
-        tasks.spawn(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
-        tasks.spawn(manifests::run(self.manifests(&registry), shutdown.clone()));
-        tasks.spawn(safe_rollouts::run(registry.clone(), self.store.clone(), shutdown.clone()));
-        tasks.spawn(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
+        tasks.spawn_boxed(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
+        tasks.spawn_boxed(manifests::run(self.manifests(&registry), shutdown.clone()));
+        tasks.spawn_boxed(safe_rollouts::run(registry.clone(), self.store.clone(), shutdown.clone()));
+        tasks.spawn_boxed(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let flow_control = self.flow_control(tasks, shutdown);
         let snapshots = snapshots::start_manager(self.config, self.file, self.store, &registry, tasks, shutdown);
         let quota_monitor = QuotaMonitor::new(quota.clone());
-        tasks.spawn(quota_monitor.clone().run(registry.clone(), self.store.leadership(), shutdown.clone()));
+        tasks.spawn_boxed(quota_monitor.clone().run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let audit = Auditor::start(&self.config.audit, &self.config.data_dir);
         let audit = audit.map_err(|source| ServerError::Audit { source })?;
         let requests = RequestMetrics::default();
@@ -199,7 +200,7 @@ impl Assembly<'_> {
         let location = Location::new(&self.config.data_dir, &self.file.cluster_id, &self.file.supersedes);
         let service = self.history.service(location, self.store, registry, authorizer);
         if let Some(task) = self.history.task(&service, self.store, self.client) {
-            tasks.spawn(task.run(self.file.name.clone(), hub.warnings().clone(), shutdown.clone()));
+            tasks.spawn_boxed(task.run(self.file.name.clone(), hub.warnings().clone(), shutdown.clone()));
         }
         service
     }
@@ -231,8 +232,8 @@ impl Assembly<'_> {
         let seats = u32::try_from(self.config.max_requests).unwrap_or(u32::MAX);
         let fairness = Fairness::new(seats, Config::suggested());
         let readers = SlowClientMonitor::default();
-        tasks.spawn(flow_control::watch_config(fairness.clone(), self.cache.clone(), shutdown.clone()));
-        tasks.spawn(readers.clone().watch(shutdown.clone()));
+        tasks.spawn_boxed(flow_control::watch_config(fairness.clone(), self.cache.clone(), shutdown.clone()));
+        tasks.spawn_boxed(readers.clone().watch(shutdown.clone()));
         let cache = self.cache.clone();
         let objects = move |info: &RequestInfo| {
             let kind = cache.catalogue().find(&info.group, &info.version, &info.resource);
@@ -243,7 +244,7 @@ impl Assembly<'_> {
 
     fn hub(&self, registry: &Registry, tasks: &TaskTracker, shutdown: &CancellationToken) -> NodeHub {
         let (recorder, recording) = controller_manager::recorder(registry.clone(), controller_manager::AUTHOR);
-        tasks.spawn(shutdown.clone().run_until_cancelled_owned(recording));
+        tasks.spawn_boxed(shutdown.clone().run_until_cancelled_owned(recording));
         let warnings = Warnings::new(self.cache.clone(), move |event| recorder.record(event));
         let config = NodeHubConfig {
             master_name: self.file.name.clone(),
@@ -283,7 +284,7 @@ impl Assembly<'_> {
 
     fn bearer_tokens(&self, tasks: &TaskTracker, shutdown: &CancellationToken) -> Arc<BearerTokens> {
         let users = Arc::new(UserTokens::new(Arc::new(self.store.clone()), Arc::new(SystemEnvironment)));
-        tasks.spawn(shutdown.clone().run_until_cancelled_owned(users.clone().run()));
+        tasks.spawn_boxed(shutdown.clone().run_until_cancelled_owned(users.clone().run()));
         let tokens = BearerTokens::new(self.service_account_tokens(), self.cache.clone());
         Arc::new(tokens.with_users(users).with_oidc(self.oidc.clone()))
     }
@@ -471,10 +472,14 @@ impl Assembly<'_> {
             dialler: dialler.clone(),
             proxy: self.pki.front_proxy.clone(),
         };
-        let discovery_task = tasks.spawn(aggregation::watch_api_services(parts, aggregator.clone(), shutdown.clone()));
+        let discovery_task =
+            tasks.spawn_boxed(aggregation::watch_api_services(parts, aggregator.clone(), shutdown.clone()));
         monitored_tasks.insert(Task::Aggregator, discovery_task.abort_handle());
-        let api_services_task =
-            tasks.spawn(aggregation::run_autoregister(registry.clone(), self.store.leadership(), shutdown.clone()));
+        let api_services_task = tasks.spawn_boxed(aggregation::run_autoregister(
+            registry.clone(),
+            self.store.leadership(),
+            shutdown.clone(),
+        ));
         monitored_tasks.insert(Task::ApiServices, api_services_task.abort_handle());
         aggregator
     }

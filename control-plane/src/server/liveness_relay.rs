@@ -25,6 +25,7 @@ use xebec_apiserver::authz::Authorizer;
 use xebec_apiserver::authz::cluster::{Access, require};
 use xebec_proto::log_retry;
 use xebec_proto::retries::FailureStreak;
+use xebec_proto::task;
 use xebec_proto::v1::liveness_client::LivenessClient;
 use xebec_proto::v1::liveness_server::Liveness;
 use xebec_proto::v1::{LivenessQuery, LivenessReport};
@@ -137,9 +138,8 @@ impl LivenessRelay {
             if !self.peers.contains_key(address) {
                 let (connected_nodes, receiver) = watch::channel(0);
                 let (hub, masters, overdue) = (self.hub.clone(), self.masters.clone(), self.overdue.subscribe());
-                let task = tokio::spawn(
-                    PeerQueries { address: address.clone(), hub, masters, overdue, connected_nodes }.run(),
-                );
+                let task =
+                    task::spawn(PeerQueries { address: address.clone(), hub, masters, overdue, connected_nodes }.run());
                 self.peers
                     .insert(address.clone(), Peer { connected_nodes: receiver, _task: AbortOnDropHandle::new(task) });
             }

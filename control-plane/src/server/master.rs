@@ -23,6 +23,7 @@ use tokio_util::task::TaskTracker;
 use xebec_apiserver::blocking::run_blocking;
 use xebec_apiserver::cache::Cache;
 use xebec_apiserver::encryption;
+use xebec_proto::task::{self, TaskTrackerExt};
 use xebec_store::{ApplyObserver, Environment, PeerTls, Store, StoreConfig, StoreError, Tuning};
 
 use super::assembly::Assembly;
@@ -150,16 +151,16 @@ impl Master {
         let console = ConsoleAccess::new(links, options.oidc.clone(), handler.clone(), shutdown.clone());
         let max_connections = file_descriptors::max_connections(config.max_connections);
         let listener = Listener::new(api, pki.api_server(), handler, max_connections)?;
-        tasks.spawn(listener.run(shutdown.clone()));
-        tasks.spawn(view::watch_masters(store.clone(), known, shutdown.clone()));
+        tasks.spawn_boxed(listener.run(shutdown.clone()));
+        tasks.spawn_boxed(view::watch_masters(store.clone(), known, shutdown.clone()));
         let shared = SharedAddressSync::new(&store, &own_certificates, &config.data_dir, &file, options);
         let holder =
             AddressHolder { store: store.clone(), listen: file.listen, warnings: serving.hub.warnings().clone() };
-        tasks.spawn(holder.run(shared.current.subscribe(), shutdown.clone()));
-        tasks.spawn(renew_certificates(own_certificates, shutdown.clone()));
+        tasks.spawn_boxed(holder.run(shared.current.subscribe(), shutdown.clone()));
+        tasks.spawn_boxed(renew_certificates(own_certificates, shutdown.clone()));
         let (loss_sender, loss) = watch::channel(None);
         let drain = CancellationToken::new();
-        let serving = tokio::spawn(serving.run(drain.clone()));
+        let serving = task::spawn(serving.run(drain.clone()));
         let data_dir = config.data_dir;
         let mut master =
             Self { data_dir, file, store, join_commands: None, shutdown, tasks, drain, serving, loss, console, pki };
@@ -190,14 +191,14 @@ impl Master {
         if phase != Phase::Member {
             shared.sync().await;
         }
-        self.tasks.spawn(self.shutdown.clone().run_until_cancelled_owned(shared.run()));
+        self.tasks.spawn_boxed(self.shutdown.clone().run_until_cancelled_owned(shared.run()));
         let publishing = membership::publish_addresses(
             self.file.clone(),
             masters.clone(),
             self.data_dir.clone(),
             self.store.clone(),
         );
-        self.tasks.spawn(self.shutdown.clone().run_until_cancelled_owned(publishing));
+        self.tasks.spawn_boxed(self.shutdown.clone().run_until_cancelled_owned(publishing));
         Ok(())
     }
 
@@ -242,9 +243,9 @@ impl Master {
             data_dir: self.data_dir.clone(),
             recovery,
         };
-        self.tasks.spawn(ipv6::watch(self.store.clone(), self.file.ipv6, self.shutdown.clone()));
+        self.tasks.spawn_boxed(ipv6::watch(self.store.clone(), self.file.ipv6, self.shutdown.clone()));
         let shutdown = self.shutdown.clone();
-        self.tasks.spawn(async move {
+        self.tasks.spawn_boxed(async move {
             if let Some(loss) = check.lost(shutdown).await {
                 tracing::error!(?loss, "this master no longer belongs to its cluster");
                 loss_sender.send_replace(Some(loss));
@@ -290,7 +291,7 @@ impl Master {
         let config =
             tls::console(certificate.unwrap_or_else(|| self.pki.serving.clone())).map_err(std::io::Error::other)?;
         self.console.links.location.get_or_init(|| Location { port, url });
-        self.tasks.spawn(Listener::console(tcp, watch::channel(config).1, app).run(self.shutdown.clone()));
+        self.tasks.spawn_boxed(Listener::console(tcp, watch::channel(config).1, app).run(self.shutdown.clone()));
         Ok(())
     }
 

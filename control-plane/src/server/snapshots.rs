@@ -8,6 +8,7 @@ use tokio_util::task::TaskTracker;
 use xebec_apiserver::registry::Registry;
 use xebec_controllers::{EventType, ObjectEvent, ObjectRef, Resource};
 use xebec_kinds::kinds::SERVICE;
+use xebec_proto::task::TaskTrackerExt;
 use xebec_store::Store;
 
 use super::config::ServerConfig;
@@ -32,14 +33,14 @@ pub(super) fn start_manager(
         supersedes: file.supersedes.clone(),
         tell: failure_reporter(registry, tasks, shutdown),
     }));
-    tasks.spawn(manager.clone().run(shutdown.clone()));
+    tasks.spawn_boxed(manager.clone().run(shutdown.clone()));
     manager
 }
 
 fn failure_reporter(registry: &Registry, tasks: &TaskTracker, shutdown: &CancellationToken) -> FailureReporter {
     let (recorder, recording) = controller_manager::recorder(registry.clone(), controller_manager::AUTHOR);
     let (registry, shutdown) = (registry.clone(), shutdown.clone());
-    tasks.spawn(async move { shutdown.run_until_cancelled(recording).await });
+    tasks.spawn_boxed(async move { shutdown.run_until_cancelled(recording).await });
     Box::new(move |message| recorder.record(event(&registry, message)))
 }
 

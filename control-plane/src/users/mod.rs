@@ -23,6 +23,7 @@ use xebec_apiserver::environment::rfc3339;
 use xebec_apiserver::registry::Registry;
 use xebec_apiserver::request::{RequestContext, RequestInfo, WriteOptions};
 use xebec_kinds::kinds::{CLUSTER_ROLE, CLUSTER_ROLE_BINDING, ROLE_BINDING};
+use xebec_proto::task;
 use xebec_proto::v1::users_server::Users;
 use xebec_proto::v1::{
     AddUserRequest, AddUserResponse, ListUsersRequest, ListUsersResponse, ManagedUser, RevokeUserRequest,
@@ -68,7 +69,7 @@ impl Users for UsersService {
         let token = user.issue_token(&rand::random());
         let added = Some(message(&user, user.created));
         // In a task of its own, so that a client that disconnects does not interrupt it.
-        let adding = tokio::spawn(self.clone().add(user, replaced, cx));
+        let adding = task::spawn(self.clone().add(user, replaced, cx));
         adding.await.map_err(|error| Status::internal(error.to_string()))??;
         Ok(Response::new(AddUserResponse { user: added, token, serving_ca: self.pki.cas().serving.bundle() }))
     }

@@ -10,6 +10,7 @@ use xebec_model::settings::security_settings::Protection;
 use xebec_node_plan::network::nft::conntrack::TableUsage;
 use xebec_node_plan::network::nft::packet_checks::SPOOFING_INTERFACES;
 use xebec_node_plan::network::table::TABLE;
+use xebec_proto::task;
 
 use super::sysctl;
 use crate::config::NetworkScope;
@@ -68,7 +69,7 @@ async fn report_spoofing(shared: &NetworkState, pod_devices: &PodDevices) {
         let read = || {
             [Family::V4, Family::V6].map(|family| device_names(family, TABLE, SPOOFING_INTERFACES).unwrap_or_default())
         };
-        let devices = tokio::task::spawn_blocking(read).await.unwrap_or_default();
+        let devices = task::spawn_blocking(read).await.unwrap_or_default();
         let devices: BTreeSet<String> = devices.into_iter().flatten().collect();
         for device in devices.difference(&reported) {
             let Some(pod) = pod_devices.address(device).await else { continue };

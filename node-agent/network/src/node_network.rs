@@ -19,6 +19,7 @@ use xebec_node_plan::network::nft::HostPort;
 use xebec_node_plan::network::pseudo_ipv4::{addresses, ranges};
 use xebec_node_plan::network::routes::host_device;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 use super::host_ports::PublishedPorts;
 use super::netlink::Netlink;
@@ -90,20 +91,20 @@ impl Network {
         {
             tracing::warn!(error = chain(&error), "failed to change a conntrack setting; using the kernel's value");
         }
-        let name_saver = tokio::spawn(shared.names.clone().save_loop(saved_names));
+        let name_saver = task::spawn(shared.names.clone().save_loop(saved_names));
         let has_rules = shared.config.makes != NetworkScope::Nothing;
         let watchers = futures::future::join(
             firewall::watch(shared.clone()),
             abusive_pods::watch(shared.clone(), pod_devices.clone()),
         );
-        let firewall = tokio::spawn(async move {
+        let firewall = task::spawn(async move {
             if has_rules {
                 watchers.await;
             }
         });
-        let addresses = tokio::spawn(own_addresses::watch(shared.netlink.clone(), shared.host_addresses.clone()));
-        let warnings = tokio::spawn(shared.warnings.clone().report_repairs());
-        let tasks = [tokio::spawn(programmer.run(updates)), name_saver, firewall, addresses, warnings];
+        let addresses = task::spawn(own_addresses::watch(shared.netlink.clone(), shared.host_addresses.clone()));
+        let warnings = task::spawn(shared.warnings.clone().report_repairs());
+        let tasks = [task::spawn(programmer.run(updates)), name_saver, firewall, addresses, warnings];
         Ok(Arc::new(Network { shared, pod_devices, tasks }))
     }
 

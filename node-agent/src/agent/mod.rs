@@ -32,6 +32,7 @@ use xebec_node_network::dns_standby::InheritedSockets;
 use xebec_node_network::{Network, NetworkConfig, NetworkError, PodNetwork};
 use xebec_node_plan::network::pseudo_ipv4::PLACEHOLDER_CIDR;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 use crate::config::AgentConfig;
 use crate::containerd::retry_timeouts;
@@ -197,12 +198,12 @@ impl Agent {
         let lister = subsystems::pod_resources_lister(&node, pods.clone());
         let node_shutdown = subsystems::shutdown(&node, pods.clone(), ShutdownDelays::default());
         let tasks = vec![
-            tokio::spawn(name_server.run(network.v6(), stop.clone())),
-            tokio::spawn(images.run(stop.clone())),
-            tokio::spawn(subsystems::watch_plugins(&node)),
-            tokio::spawn(acknowledge::run(node.uplink.clone(), pods.clone(), stop.clone())),
-            tokio::spawn(pods.clone().run(link.work)),
-            tokio::spawn(reports::watch_health(
+            task::spawn(name_server.run(network.v6(), stop.clone())),
+            task::spawn(images.run(stop.clone())),
+            task::spawn(subsystems::watch_plugins(&node)),
+            task::spawn(acknowledge::run(node.uplink.clone(), pods.clone(), stop.clone())),
+            task::spawn(pods.clone().run(link.work)),
+            task::spawn(reports::watch_health(
                 node.clone(),
                 pods.clone(),
                 meter,
@@ -210,15 +211,15 @@ impl Agent {
                 (host, restart),
                 stop.clone(),
             )),
-            tokio::spawn(subsystems::measure_volumes(&node, volumes, pods.clone(), stop.clone())),
-            tokio::spawn(evictor.run(stop.clone())),
-            tokio::spawn(reclaimer.run(stop.clone())),
-            tokio::spawn(device_plugins.serve(stop.clone())),
-            tokio::spawn(pod_resources::serve(node.config.kubelet_dir(), lister, stop.clone())),
-            tokio::spawn(node_shutdown.clone().run(stop.clone())),
-            tokio::spawn(subsystems::static_pods(&node, pods.clone()).run(stop.clone())),
-            tokio::spawn(port::run(kubelet_port, node.config.node_name.clone(), link.anonymous, shared, stop.clone())),
-            tokio::spawn(reports::list_images(node, imported, shared_at, stop.clone())),
+            task::spawn(subsystems::measure_volumes(&node, volumes, pods.clone(), stop.clone())),
+            task::spawn(evictor.run(stop.clone())),
+            task::spawn(reclaimer.run(stop.clone())),
+            task::spawn(device_plugins.serve(stop.clone())),
+            task::spawn(pod_resources::serve(node.config.kubelet_dir(), lister, stop.clone())),
+            task::spawn(node_shutdown.clone().run(stop.clone())),
+            task::spawn(subsystems::static_pods(&node, pods.clone()).run(stop.clone())),
+            task::spawn(port::run(kubelet_port, node.config.node_name.clone(), link.anonymous, shared, stop.clone())),
+            task::spawn(reports::list_images(node, imported, shared_at, stop.clone())),
         ];
         Ok(Agent { supervisor: None, pods, node_shutdown, stop, tasks, _link: link.guard, _network: network })
     }

@@ -21,6 +21,7 @@ use xebec_node_host::layout::Layout;
 use xebec_node_plan::images::gc::StoredImage;
 use xebec_node_plan::resources::CgroupLimits;
 use xebec_node_plan::sandbox::runtimes::Runtimes;
+use xebec_proto::task;
 
 use super::apparmor::Profiles;
 use super::handlers;
@@ -288,7 +289,7 @@ impl Runtime for Containerd {
         let (this, object, spec) = (self.clone(), id.to_owned(), spec.clone());
         // Spawned so that a cancelled caller (such as a timed-out probe) leaves no half-started exec: the start
         // completes, and the driver then sees the dropped session and kills and deletes the process.
-        let started = tokio::spawn(async move { this.start_exec(&object, &spec).await });
+        let started = task::spawn(async move { this.start_exec(&object, &spec).await });
         started
             .await
             .unwrap_or_else(|error| Err(RuntimeError::Invalid(format!("cannot run a command in {id}: {error}"))))

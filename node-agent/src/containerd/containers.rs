@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use xebec_node_plan::pod::pid_namespace::ProcessNamespace;
+use xebec_proto::task;
 
 use super::client::{CALL_TIMEOUT, Containerd, call, ignore_not_found, namespaced, status_error};
 use super::hardware;
@@ -175,7 +176,7 @@ async fn create_volumes(spec: &ContainerSpec, layers: Vec<PathBuf>) -> Result<Ve
         return Ok(Vec::new());
     }
     let spec = spec.clone();
-    let created = tokio::task::spawn_blocking(move || image_volumes::create(&spec, &layers)).await;
+    let created = task::spawn_blocking(move || image_volumes::create(&spec, &layers)).await;
     created.expect("copying does not panic, and is not cancelled")
 }
 

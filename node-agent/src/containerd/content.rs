@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Response, Status};
+use xebec_proto::task;
 
 use super::client::{CALL_TIMEOUT, Containerd, TRANSFER_TIMEOUT, call, ignore_not_found, leased, namespaced};
 use super::runtime::RuntimeError;
@@ -78,8 +79,8 @@ impl Containerd {
         let (sender, requests) = mpsc::channel(2);
         let upload = Upload { reference: reference.to_owned(), blob: blob.clone(), offset: 0, labels, sender };
         let uploading = AbortOnDropHandle::new(match &blob.location {
-            BlobLocation::Remote(source) => tokio::spawn(upload.fetch(source.0.fetch(&blob.digest, blob.size))),
-            BlobLocation::Bytes(_) | BlobLocation::File(..) => tokio::task::spawn_blocking(move || upload.copy()),
+            BlobLocation::Remote(source) => task::spawn(upload.fetch(source.0.fetch(&blob.digest, blob.size))),
+            BlobLocation::Bytes(_) | BlobLocation::File(..) => task::spawn_blocking(move || upload.copy()),
         });
         let completed = async {
             let mut responses = self.content().write(leased(ReceiverStream::new(requests), lease)).await?.into_inner();

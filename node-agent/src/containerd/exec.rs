@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
+use xebec_proto::task;
 
 use super::apparmor::DEFAULT_PROFILE;
 use super::client::{CALL_TIMEOUT, Containerd, call, ignore_not_found, namespaced};
@@ -40,7 +41,7 @@ impl Containerd {
         let (input, inputs) = mpsc::channel(QUEUE_LEN);
         let (outputs, output) = mpsc::channel(QUEUE_LEN);
         let driver = ExecDriver { client: self.clone(), id: id.to_owned(), exec_id, pipes, outputs };
-        tokio::spawn(driver.run(inputs));
+        task::spawn(driver.run(inputs));
         Ok(ExecSession { input, output })
     }
 
@@ -140,7 +141,7 @@ impl ExecDriver {
             exec_id: exec_id.clone(),
             stdin: self.pipes.stdin.take(),
         };
-        let forwarding = tokio::spawn(forwarder.run(inputs));
+        let forwarding = task::spawn(forwarder.run(inputs));
         let end = self.pump_until(&mut end).await;
         forwarding.abort();
         if let Err(error) = self.drain().await {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
+use xebec_proto::task;
 
 use super::runtime::RuntimeError;
 use crate::image_format::Blob;
@@ -24,7 +25,7 @@ where
     let (slots, mut seen) = (Arc::new(Semaphore::new(MAX_CONCURRENT_WRITES)), BTreeSet::new());
     let spawn_write = |layer: &Blob| {
         let (slots, writing) = (slots.clone(), write(layer.clone()));
-        AbortOnDropHandle::new(tokio::spawn(async move {
+        AbortOnDropHandle::new(task::spawn(async move {
             let _slot = slots.acquire().await;
             writing.await
         }))

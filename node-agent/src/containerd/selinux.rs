@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use containerd_client::types::Mount;
 use serde_json::{Value, json};
 use xebec_node_plan::container::selinux::SelinuxLabels;
+use xebec_proto::task;
 
 use super::options::layers;
 use super::runtime::RuntimeError;
@@ -20,7 +21,7 @@ pub(super) async fn label(oci: &mut Value, root: &mut [Mount], labels: &SelinuxL
     let label_layer = move |path: PathBuf| {
         label_tree(&path, &label).map_err(|source| RuntimeError::Io { operation: "label", path, source })
     };
-    let labelled = tokio::task::spawn_blocking(move || layers.into_iter().try_for_each(label_layer));
+    let labelled = task::spawn_blocking(move || layers.into_iter().try_for_each(label_layer));
     labelled.await.expect("labelling does not panic, and is not cancelled")?;
     root.iter_mut().for_each(|mount| mount.options.push(format!("context=\"{}\"", labels.file)));
     oci["process"]["selinuxLabel"] = json!(labels.process);

@@ -16,6 +16,7 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use xebec_node_host::activity::Activity;
+use xebec_proto::task;
 
 /// Startup fails if containerd makes no progress for this long.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -93,7 +94,7 @@ impl Supervisor {
         daemon.prepare()?;
         let child = if daemon.is_listening().await { None } else { Some(daemon.spawn().await?) };
         let stop = CancellationToken::new();
-        let task = tokio::spawn(daemon.clone().supervise(child, stop.clone()));
+        let task = task::spawn(daemon.clone().supervise(child, stop.clone()));
         Ok(Supervisor { daemon, stop, task })
     }
 

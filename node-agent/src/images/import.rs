@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tokio::task::JoinError;
+use xebec_proto::task;
 
 use crate::containerd::{Runtime, RuntimeError};
 use crate::image_format::archive::{ArchiveError, ImageArchive};
@@ -82,6 +83,6 @@ pub(crate) async fn import(
 ) -> Result<Vec<String>, ImportError> {
     let scratch = Scratch::create_in(directory)?;
     let (archive, scratch_path) = (archive.to_owned(), scratch.path().to_owned());
-    let opened = tokio::task::spawn_blocking(move || ImageArchive::open(&archive, &scratch_path)).await;
+    let opened = task::spawn_blocking(move || ImageArchive::open(&archive, &scratch_path)).await;
     Ok(runtime.import(&opened.map_err(ImportError::Reader)??).await?)
 }

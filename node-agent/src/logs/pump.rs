@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use xebec_node_host::shares::FairScheduler;
 use xebec_node_plan::container::logline::{LineSplitter, Stream, write};
+use xebec_proto::task;
 
 use super::copy_job::CopyJob;
 use super::file::{LogFile, Rotation};
@@ -60,7 +61,7 @@ impl Pump {
         let (sink, turns) = (LogSink::new(file, source.clone()), logs.writers.clone());
         let work = PumpTask { stdout, stderr, sink, turns, pod: key.pod.clone() };
         let logs = logs.clone();
-        let task = tokio::spawn(async move {
+        let task = task::spawn(async move {
             work.run(end).await;
             logs.close_source(&key, &source);
         });
@@ -101,7 +102,7 @@ impl PumpTask {
         let sink = self.sink.clone();
         let finish = move || sink.lock().unwrap_or_else(PoisonError::into_inner).finish();
         // Fails only while the agent exits.
-        tokio::task::spawn_blocking(finish).await.ok();
+        task::spawn_blocking(finish).await.ok();
     }
 
     async fn pump(&self, mut end: oneshot::Receiver<()>) -> io::Result<()> {

@@ -10,6 +10,7 @@ use tonic::transport::server::Router;
 use tonic::{Request, Response, Status};
 use xebec_proto::plugin_registration::registration_server::{Registration, RegistrationServer};
 use xebec_proto::plugin_registration::{InfoRequest, PluginInfo, RegistrationStatus, RegistrationStatusResponse};
+use xebec_proto::task;
 
 /// A server on a socket. Dropping it stops the server and removes the socket.
 pub(crate) struct SocketServer {
@@ -28,7 +29,7 @@ impl Drop for SocketServer {
 pub(crate) fn serve(socket: &Path, router: Router) -> SocketServer {
     std::fs::create_dir_all(socket.parent().unwrap()).unwrap();
     let calls = UnixListenerStream::new(UnixListener::bind(socket).unwrap());
-    let server = tokio::spawn(async move { router.serve_with_incoming(calls).await.expect("the server runs") });
+    let server = task::spawn(async move { router.serve_with_incoming(calls).await.expect("the server runs") });
     SocketServer { socket: socket.to_owned(), server }
 }
 

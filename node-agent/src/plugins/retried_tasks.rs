@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use xebec_node_plan::pod_spec::restart::retry_delay;
+use xebec_proto::task::TaskTrackerExt;
 
 /// For each running task, whether it was requested again since it started.
 type RunningTasks = Mutex<BTreeMap<String, bool>>;
@@ -37,7 +38,7 @@ impl RetriedTasks {
             }
         }
         let (running, stop) = (self.running.clone(), self.stop.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn_boxed(async move {
             stop.run_until_cancelled(retry_until_done(&running, &name, attempt)).await;
         });
     }

@@ -22,6 +22,7 @@ use xebec_node_plan::node::admission::{Reservation, has_started, rejected, rejec
 use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::observed::Observed;
 use xebec_node_plan::pod::phase::is_terminal;
+use xebec_proto::task::{self, TaskTrackerExt};
 use xebec_proto::v1::{self, Reference};
 
 use super::orphans;
@@ -126,8 +127,8 @@ impl Pods {
         );
         let (removals, removing) =
             volume_removal_queue(self.node.layout.clone(), self.node.uplink.clone(), self.stop.clone());
-        self.tasks.spawn(removing);
-        self.tasks.spawn(repair::run(
+        self.tasks.spawn_boxed(removing);
+        self.tasks.spawn_boxed(repair::run(
             self.node.clone(),
             self.rounds.clone(),
             self.unrepaired.clone(),
@@ -262,7 +263,7 @@ impl Pods {
         let known_uids = pods.iter().chain(&removed_uids).cloned().collect();
         self.node.csi.retain_pods(&known_uids);
         self.node.device_claims.retain_pods(&known_uids);
-        self.tasks.spawn(self.clone().remove_orphans());
+        self.tasks.spawn_boxed(self.clone().remove_orphans());
     }
 
     /// Removes orphaned pod directories after the masters have sent all of the node's pods. Waits for the static pod
@@ -273,7 +274,7 @@ impl Pods {
             return;
         }
         let removal = move || orphans::remove(&self.node.layout, &self.node.logs, |uid| self.lock().contains_key(uid));
-        tokio::task::spawn_blocking(removal).await.expect("the removal task neither panics nor is cancelled");
+        task::spawn_blocking(removal).await.expect("the removal task neither panics nor is cancelled");
     }
 
     fn update_reference(&self, reference: &Reference) {
@@ -311,7 +312,7 @@ impl Pods {
         let probes = worker.probes.clone();
         self.lock().insert(uid.clone(), PodHandle { revision, desired, observed: view, node_events, probes });
         let (handles, stop, node) = (self.handles.clone(), self.stop.clone(), self.node.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn_boxed(async move {
             worker.run().await;
             if !stop.is_cancelled() {
                 handles.lock().expect("the handles lock is not poisoned").remove(&uid);

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use xebec_node_client::Uplink;
 use xebec_node_host::layout::Layout;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 use xebec_proto::v1::RemoveVolume;
 
 use crate::volumes::remove_local_path_volume;
@@ -59,7 +60,7 @@ async fn run(layout: Layout, uplink: Uplink, mut volumes: mpsc::Receiver<RemoveV
 
 async fn remove(layout: &Layout, uplink: &Uplink, volume: &RemoveVolume) -> bool {
     let (volumes_dir, name) = (layout.local_volumes(), volume.name.clone());
-    let removed = tokio::task::spawn_blocking(move || remove_local_path_volume(&volumes_dir, &name)).await;
+    let removed = task::spawn_blocking(move || remove_local_path_volume(&volumes_dir, &name)).await;
     match removed.expect("the removal task neither panics nor is cancelled") {
         Ok(()) => {
             tracing::info!(volume = volume.name, "removed the directory of a deleted volume");

@@ -9,6 +9,7 @@ use cap_std::ambient_authority;
 use cap_std::fs::{Dir, MetadataExt};
 use xebec_node_host::layout::Layout;
 use xebec_node_plan::resources::eviction::storage::on_disk;
+use xebec_proto::task;
 
 use crate::containerd::{DiskUsage, Runtime, copied_bytes};
 use crate::logs::LogStore;
@@ -89,7 +90,7 @@ async fn written_to_dockerfile_volumes(scratch: PathBuf) -> DiskUsage {
 /// Returns the disk usage of each directory. One that cannot be read counts as empty.
 async fn measure_directories(paths: Vec<PathBuf>) -> Vec<DiskUsage> {
     let measure_all = move || paths.iter().map(|path| directory_usage(path).unwrap_or_default()).collect();
-    tokio::task::spawn_blocking(measure_all).await.unwrap_or_default()
+    task::spawn_blocking(measure_all).await.unwrap_or_default()
 }
 
 /// Sums the disk usage under `path`. Containers can write there, so symlinks are not followed and nothing outside the

@@ -14,6 +14,7 @@ use xebec_node_host::keyed_locks::KeyedLocks;
 use xebec_node_plan::desired::Desired;
 use xebec_node_plan::storage::csi::held_volumes::VolumeId;
 use xebec_node_plan::storage::volumes::{VolumeLocation, claim, location};
+use xebec_proto::task;
 use xebec_proto::ticks::every;
 use xebec_proto::v1::VolumeUsage;
 
@@ -104,7 +105,7 @@ impl VolumeMeter {
                 let _lock = lock;
                 measure(&path)
             };
-            tokio::task::spawn_blocking(task).await.expect("the measuring task neither panics nor is cancelled")
+            task::spawn_blocking(task).await.expect("the measuring task neither panics nor is cancelled")
         };
         tokio::time::timeout(STATFS_TIMEOUT, measured).await.ok().flatten()
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use xebec_node_network::NetworkError;
 use xebec_node_plan::pod::observed::{ContainerPhase, Observed};
+use xebec_proto::task;
 
 use super::start::container_id;
 use super::{PodContext, device_claims, image_volumes, nfs};
@@ -59,7 +60,7 @@ pub async fn release(pod: &PodContext, observed: &Observed) -> Result<(), Releas
     pod.node.update_cgroup_shares();
     pod.node.devices.release(pod.uid());
     let worker = pod.clone();
-    let result = tokio::task::spawn_blocking(move || release_host_resources(&worker)).await;
+    let result = task::spawn_blocking(move || release_host_resources(&worker)).await;
     result.expect("the teardown task neither panics nor is cancelled")?;
     image_volumes::release(pod).await?;
     nfs::unmount(pod).await?;

@@ -16,6 +16,7 @@ use xebec_node_plan::sandbox::hosts::{
 use xebec_node_plan::sandbox::runtimes::{PodRuntime, RuntimeError};
 use xebec_node_plan::sandbox::sysctls::{ForbiddenSysctl, sysctls};
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 use super::PodContext;
 pub use crate::compat::deprecated_steps_sandbox_aliases::*;
@@ -81,7 +82,7 @@ async fn try_create(
     let name = kernel_hostname(&pod.desired.pod, &config.node_name, &config.cluster_domain)?;
     let sysctls = sysctls(pod.desired.spec(), &config.allowed_unsafe_sysctls)?;
     let (directory, for_kernel) = (pod.namespaces(), name.clone());
-    let pinned = tokio::task::spawn_blocking(move || {
+    let pinned = task::spawn_blocking(move || {
         // The runtime's previous sandbox has taken the addresses out of the existing namespaces.
         if is_sandboxed {
             unpin(&directory)?;
@@ -120,7 +121,7 @@ async fn try_create(
 /// it there, so on failure the pin `pod_pin` is used.
 async fn publish_netns(pod: &PodContext, pod_pin: PathBuf) -> PathBuf {
     let directory = pod.namespaces();
-    let result = tokio::task::spawn_blocking(move || netns::publish(&directory)).await;
+    let result = task::spawn_blocking(move || netns::publish(&directory)).await;
     result.expect("the pinning task neither panics nor is cancelled").unwrap_or_else(|error| {
         tracing::warn!(pod = pod.name(), %error, "cannot pin a network namespace in /run/netns");
         pod_pin

@@ -23,6 +23,7 @@ use xebec_node_plan::resources::{oom_score_adj, qos_class};
 use xebec_node_plan::sandbox::hosts::{HostnameTooLong, kernel_hostname};
 use xebec_node_plan::sandbox::runtimes::ContainerRunner;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 use xebec_proto::token::hex;
 
 use super::image::{self, ImageFailure};
@@ -224,8 +225,7 @@ async fn try_start(
         ..Hardware::default()
     };
     let (worker, wanted) = (pod.clone(), container.clone());
-    let built =
-        tokio::task::spawn_blocking(move || container_spec(&worker, &wanted, image, attempt, context, assigned));
+    let built = task::spawn_blocking(move || container_spec(&worker, &wanted, image, attempt, context, assigned));
     let spec = built.await.expect("the container spec task neither panics nor is cancelled")?;
     // An interrupted attempt may have left a container behind.
     pod.node.runtime.delete(&spec.id).await?;
@@ -302,7 +302,7 @@ async fn remove_previous_instance(pod: &PodContext, container: &str, next: u32) 
     }
     // On a blocking thread, because the container controls how many files there are.
     let scratch = image_scratch(&pod.volumes(), &id);
-    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || remove_tree(&scratch)).await {
+    if let Ok(Err(error)) = task::spawn_blocking(move || remove_tree(&scratch)).await {
         tracing::warn!(%error, "failed to remove the previous instance's data in image-declared volumes");
     }
     for stream in ["in", "out", "err"] {

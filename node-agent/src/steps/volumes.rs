@@ -7,6 +7,7 @@ use xebec_node_host::clock::now;
 use xebec_node_plan::desired::Desired;
 use xebec_node_plan::desired::tokens::{TokenKey, Tokens};
 use xebec_node_plan::pod::event::{PodEvent, Problem};
+use xebec_proto::task;
 
 use super::{PodContext, nfs};
 pub use crate::compat::deprecated_steps_volumes_aliases::*;
@@ -118,5 +119,5 @@ pub async fn refresh(pod: &PodContext, tokens: &Tokens) {
 }
 
 async fn blocking(work: impl FnOnce() -> Result<(), VolumeError> + Send + 'static) -> Result<(), VolumeError> {
-    tokio::task::spawn_blocking(work).await.expect("the volume task neither panics nor is cancelled")
+    task::spawn_blocking(work).await.expect("the volume task neither panics nor is cancelled")
 }

@@ -36,6 +36,7 @@ use serde::Deserialize;
 use sign_in::SignIn;
 use tokio::net::TcpListener;
 use xebec_control_plane::server::console::{ConsoleAccess, LINKS_PATH};
+use xebec_proto::task;
 
 use crate::args::{Connection, ConsoleArguments};
 use crate::client::{Kinds, Session};
@@ -103,7 +104,7 @@ impl LocalConsole {
             stream.set_nodelay(true).unwrap_or_default();
             let service = TowerToHyperService::new(self.app.clone());
             let mut server = http1::Builder::new();
-            tokio::spawn(
+            task::spawn(
                 server.timer(TokioTimer::new()).serve_connection(TokioIo::new(stream), service).with_upgrades(),
             );
         }

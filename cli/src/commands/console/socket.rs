@@ -19,6 +19,7 @@ use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use xebec_model::Status;
 use xebec_proto::headers::list_items;
+use xebec_proto::task;
 
 use super::sign_in::SignIn;
 use crate::client::Session;
@@ -64,7 +65,7 @@ impl Sockets {
         let session = self.sign_in.session(&token, &parts.extensions).await?;
         self.register(&token)?;
         let sign_in = self.sign_in.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let serving = async { serve(session, Socket::new(timeout(SEND_TIMEOUT, upgrade).await??).await).await };
             tokio::select! {
                 () = session_ends(&sign_in, &token) => {}

@@ -10,6 +10,7 @@ use reqwest::Url;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use xebec_apiserver::authn::oidc::{ClientSettings, OidcClient, Tokens};
+use xebec_proto::task;
 
 use crate::args::{LoginArguments, LoginFlow};
 use crate::commands::browser;
@@ -59,7 +60,7 @@ async fn receive_code(listener: TcpListener, state: String) -> Result<String> {
             None => (StatusCode::BAD_REQUEST, "This is not the sign-in that xebec is waiting for."),
         }
     };
-    let server = tokio::spawn(axum::serve(listener, Router::new().fallback(respond)).into_future());
+    let server = task::spawn(axum::serve(listener, Router::new().fallback(respond)).into_future());
     let code = receiver.recv().await.context("the local server stopped")?;
     tokio::time::sleep(RESPONSE_DELAY).await;
     server.abort();

@@ -33,6 +33,7 @@ use xebec_apiserver::registry::{RequestContext, Stored, Target};
 use xebec_kinds::Kind;
 use xebec_model::Status;
 use xebec_model::node::Readiness;
+use xebec_proto::task;
 use xebec_proto::v1::node_up::Message;
 use xebec_proto::v1::{GoneDrivers, NodeEvent, NodeStorage, StaticPods};
 
@@ -115,9 +116,9 @@ impl ReportWriters {
         let (removed_drivers, driver_updates) = watch::channel(GoneDrivers::default());
         let (static_pods, static_pod_updates) = watch::channel(StaticPods::default());
         let writers = [
-            tokio::spawn(pod_writer::run(reporter.clone(), pods.clone())),
-            tokio::spawn(event_writer::run(reporter.clone(), event_reports)),
-            tokio::spawn(node_writer::run(
+            task::spawn(pod_writer::run(reporter.clone(), pods.clone())),
+            task::spawn(event_writer::run(reporter.clone(), event_reports)),
+            task::spawn(node_writer::run(
                 reporter.clone(),
                 hello,
                 status_updates,
@@ -125,10 +126,10 @@ impl ReportWriters {
                 node_changed,
                 pods.clone(),
             )),
-            tokio::spawn(volume_writer::run(reporter.clone(), volume_reports)),
-            tokio::spawn(storage_writer::run(reporter.clone(), storage_updates)),
-            tokio::spawn(slice_writer::run(reporter.clone(), driver_updates)),
-            tokio::spawn(mirror_writer::run(reporter.clone(), static_pod_updates)),
+            task::spawn(volume_writer::run(reporter.clone(), volume_reports)),
+            task::spawn(storage_writer::run(reporter.clone(), storage_updates)),
+            task::spawn(slice_writer::run(reporter.clone(), driver_updates)),
+            task::spawn(mirror_writer::run(reporter.clone(), static_pod_updates)),
         ];
         ReportWriters { reporter, pods, events, reported, volumes, storage, removed_drivers, static_pods, writers }
     }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
+use xebec_proto::task;
 use xebec_store::{Disk, DiskFile, verify};
 
 use super::error::SnapshotError;
@@ -154,7 +155,7 @@ impl SnapshotDir {
                 let _held = thread;
                 work(&snapshot_dir)
             };
-            tokio::task::spawn_blocking(work).await
+            task::spawn_blocking(work).await
         };
         let timed_out = |_| {
             let (place, seconds) = (self.dir.display().to_string(), DISK_TIMEOUT.as_secs());

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 use xebec_proto::v1::SnapshotStanding;
 use xebec_store::{RealDisk, Store, StoreStatus, Tuning};
 
@@ -247,7 +248,7 @@ impl SnapshotManager {
         let (revision, mut chunks) = self.store.export_with_revision();
         let name = SnapshotName::new(Timestamp::now(), revision, &self.local_dir.master);
         let (local_dir, cluster) = (self.local_dir.clone(), self.cluster_id.clone());
-        let writing = tokio::task::spawn_blocking(move || {
+        let writing = task::spawn_blocking(move || {
             // The lock stays held until the write ends, even if the caller has timed out.
             let _held = write_guard;
             local_dir.write(&cluster, &name, std::iter::from_fn(|| chunks.blocking_recv()))

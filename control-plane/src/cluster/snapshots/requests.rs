@@ -11,6 +11,7 @@ use tonic::{Code, Status};
 use xebec_apiserver::backend::store_status;
 use xebec_apiserver::environment::rfc3339;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 use xebec_proto::v1::{
     DeleteSnapshotRequest, ListSnapshotsRequest, PlaceFailure, PruneSnapshotsRequest, StoredSnapshot, StoredSnapshots,
 };
@@ -53,7 +54,7 @@ impl ClusterService {
     pub(crate) fn save_and_upload(&self) -> ReceiverStream<Result<StoredSnapshot, Status>> {
         let (responses, reader) = mpsc::channel(MAX_LOCATIONS);
         let manager = self.snapshots.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = save(&manager, &responses).await {
                 drop(responses.try_send(Err(snapshot_status(error))));
             }

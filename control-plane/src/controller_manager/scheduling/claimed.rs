@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use tokio::task::JoinSet;
+use xebec_proto::task::JoinSetExt;
 use xebec_scheduler::{ChangeEffect, ClaimKey, Grant, PodRequirements, Reason, Unfit, VolumeChoice};
 
 use super::super::claims::ClaimReadiness;
@@ -80,7 +81,7 @@ impl Scheduling {
         }
         let (binder, uid) = (self.binder.clone(), uid.clone());
         let pod = self.pods[&uid].id.clone();
-        tasks.spawn(async move {
+        tasks.spawn_boxed(async move {
             let chosen = AssertUnwindSafe(binder.write_volume_choices(&pod, &choices, &node)).catch_unwind().await;
             match chosen.unwrap_or(false) {
                 true => TaskResult::Written,
@@ -95,7 +96,7 @@ impl Scheduling {
         self.unschedulable.record_change(ChangeEffect::PodCame);
         self.retry_class(uid);
         let (binder, id, uid) = (self.binder.clone(), self.pods[uid].id.clone(), uid.clone());
-        tasks.spawn(async move {
+        tasks.spawn_boxed(async move {
             let claims: Vec<ClaimKey> = grants.iter().map(|grant| grant.claim.clone()).collect();
             let work = async {
                 let written = binder.grant(&id, &grants).await;
@@ -113,7 +114,7 @@ impl Scheduling {
         }
         for claim in self.claims.unshared(uid, &self.pods[uid].claims) {
             let (binder, pod) = (self.binder.clone(), self.pods[uid].id.clone());
-            tasks.spawn(async move {
+            tasks.spawn_boxed(async move {
                 binder.deallocate(&claim, &pod).await;
                 TaskResult::Written
             });

@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use xebec_apiserver::authn::oidc::{Attempt, OidcAuthenticator, OidcClient, ProviderError};
 use xebec_model::{Reason, Status};
+use xebec_proto::task;
 
 use super::credential::Credential;
 use super::sessions::{Grant, Sessions, StoredSession};
@@ -66,7 +67,7 @@ impl ProviderSignIn {
         let mut stored = self.sessions.get(token, Timestamp::now()).await?;
         if stored.grant().is_some_and(|grant| grant.can_refresh() && grant.tokens.refresh_at <= Timestamp::now()) {
             // In a task, so that a browser that disconnects does not lose the new refresh token.
-            tokio::spawn(self.clone().refresh(stored.clone()));
+            task::spawn(self.clone().refresh(stored.clone()));
         }
         let is_expired = |grant: &Grant| grant.can_refresh() && grant.tokens.expires <= Timestamp::now() + MIN_VALIDITY;
         while stored.grant().is_some_and(is_expired) {

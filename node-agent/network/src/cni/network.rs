@@ -15,6 +15,7 @@ use xebec_node_plan::network::cni::{CniCommand, PluginNetwork, parse_result, sel
 use xebec_node_plan::network::encryption::EncryptionStatus;
 use xebec_node_plan::network::nft::HostPort;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 use super::CniConfig;
 use super::connections::{Connection, Connections};
@@ -43,7 +44,7 @@ impl PluginNetworks {
         let (connections, ready) = (Arc::new(Connections::load(data_dir)?), watch::Sender::new(false));
         let watching = watch_config(built_in.ready(), config.clone(), ready.clone());
         let cleaning = clean_up_orphans(connections.clone());
-        let background_task = tokio::spawn(async move {
+        let background_task = task::spawn(async move {
             tokio::join!(watching, cleaning);
         });
         Ok(Arc::new(PluginNetworks { built_in, config, connections, ready, background_task }))

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use xebec_node_host::saved::{SaveError, Saved};
 use xebec_node_plan::network::dns::{Corefile, Host, Names, Service, Target};
 use xebec_node_plan::network::service::Port;
+use xebec_proto::task;
 use xebec_proto::v1::{EndpointName, NameRules, NetworkService};
 
 use crate::dns::Metrics;
@@ -61,7 +62,7 @@ impl KnownNames {
                 pause = self.save_interval();
                 continue;
             }
-            let work = tokio::task::spawn_blocking(move || {
+            let work = task::spawn_blocking(move || {
                 let current = names.read().clone();
                 let result = saved.change(|stored| *stored = current);
                 (saved, result)

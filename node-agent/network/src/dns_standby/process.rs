@@ -14,6 +14,7 @@ use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use xebec_node_host::files;
+use xebec_proto::task;
 use xebec_proto::ticks::every;
 
 use super::side_task::{SideTask, SideTaskRunner};
@@ -103,7 +104,7 @@ async fn cover_frozen_agent(
     }
     let control = control.try_clone()?;
     let wait = move || poll(&mut [PollFd::new(control.as_fd(), PollFlags::POLLIN)], PollTimeout::NONE);
-    let mut heartbeat = tokio::task::spawn_blocking(wait);
+    let mut heartbeat = task::spawn_blocking(wait);
     if tokio::time::timeout(SIDE_TASK_DELAY, &mut heartbeat).await.is_err() {
         side_task.start();
         heartbeat.await.ok();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use xebec_proto::task;
 
 /// A starting agent waits for the task to stop, and gives up on the standby after ten seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,7 +30,7 @@ impl SideTaskRunner {
     pub(super) fn start(&mut self) {
         self.running.get_or_insert_with(|| {
             let stop = CancellationToken::new();
-            (stop.clone(), tokio::spawn((self.task)(self.data_dir.clone(), stop)))
+            (stop.clone(), task::spawn((self.task)(self.data_dir.clone(), stop)))
         });
     }
 

@@ -11,6 +11,7 @@ use rustix::net::{
     recvmsg, sendmsg,
 };
 use tokio_util::sync::CancellationToken;
+use xebec_proto::task;
 
 use crate::dns::{NameServer, server};
 
@@ -40,7 +41,7 @@ impl Sockets {
         let (sockets, server, stop) = (self.clone(), server.clone(), stop.clone());
         let address = self.address;
         let open = move || std::future::ready(sockets.register());
-        tokio::spawn(async move { stop.run_until_cancelled(server.keep_serving(address, open)).await });
+        task::spawn(async move { stop.run_until_cancelled(server.keep_serving(address, open)).await });
     }
 
     fn register(&self) -> io::Result<(tokio::net::UdpSocket, tokio::net::TcpListener)> {

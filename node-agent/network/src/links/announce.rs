@@ -23,6 +23,7 @@ use xebec_node_plan::network::announce::{
     AnnouncedAddress, assign_interfaces, gratuitous_arp, neighbour_advertisement,
 };
 use xebec_node_plan::network::routes::OVERLAY_DEVICE;
+use xebec_proto::task;
 
 use crate::netlink::{
     Device, Netlink, destination, host_prefix_len, in_main_table, link_route, neighbour, output_device,
@@ -122,7 +123,7 @@ async fn remove(netlink: &Netlink, entry: &AnnouncedAddress) -> Result<(), Netwo
 
 /// Sends a few gratuitous ARP or neighbor advertisements in the background.
 fn announce(device: Device, address: IpAddr) {
-    tokio::spawn(async move {
+    task::spawn(async move {
         for _ in 0..ANNOUNCEMENT_COUNT {
             if let Err(error) = announce_once(&device, address) {
                 tracing::warn!(%address, device = device.name, %error, "failed to announce load balancer address");

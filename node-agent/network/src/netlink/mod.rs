@@ -20,6 +20,7 @@ use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteHeader, Rou
 use rtnetlink::{Handle, LinkMessageBuilder, LinkUnspec, RouteMessageBuilder};
 use tokio::sync::Mutex;
 use xebec_model::networking::family::Family;
+use xebec_proto::task;
 
 use super::NetworkError;
 
@@ -89,7 +90,7 @@ impl Netlink {
             path: "netlink".into(),
             source,
         })?;
-        tokio::spawn(connection);
+        task::spawn(connection);
         Ok(Netlink { handle, listing: Arc::default() })
     }
 

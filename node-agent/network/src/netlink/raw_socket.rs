@@ -9,6 +9,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
 };
 use nix::sys::time::{TimeVal, TimeValLike};
+use xebec_proto::task;
 
 use super::wire::{Message, messages};
 
@@ -23,7 +24,7 @@ const BUFFER_SIZE: usize = 64 << 10;
 pub(crate) async fn blocking<T: Send + 'static>(
     query: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(query).await.map_err(io::Error::other).flatten()
+    task::spawn_blocking(query).await.map_err(io::Error::other).flatten()
 }
 
 /// A socket in the network namespace of the thread that opened it. All calls block.

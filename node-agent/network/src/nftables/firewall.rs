@@ -15,6 +15,7 @@ use xebec_node_plan::network::firewall::{
     mentions_source, missing_rule, traversed,
 };
 use xebec_node_plan::network::routes::OVERLAY_PORT;
+use xebec_proto::task;
 
 use super::foreign_rules;
 use super::generation::generation;
@@ -43,7 +44,7 @@ pub(crate) async fn watch(shared: Arc<NetworkState>) {
         let pods_v6 = shared.v6.borrow().map(|v6| IpNetwork::V6(v6.ranges.pods));
         let nodes = shared.node_sources.borrow().clone();
         // Read the generation before the rules, so that a concurrent change is checked in the next round.
-        let generation = tokio::task::spawn_blocking(generation).await.ok().and_then(Result::ok);
+        let generation = task::spawn_blocking(generation).await.ok().and_then(Result::ok);
         let state = generation.map(|generation| (generation, pods_v6, nodes));
         let is_allowed = state.is_some() && state == last_allowed;
         let mut blocker = None;

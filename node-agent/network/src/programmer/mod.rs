@@ -29,6 +29,7 @@ use xebec_node_plan::network::policy;
 use xebec_node_plan::network::pseudo_ipv4::{PLACEHOLDER_CIDR, is_pseudo_address};
 use xebec_node_plan::network::service::{Service, ServiceName};
 use xebec_node_plan::network::table::TABLE;
+use xebec_proto::task;
 
 use super::links::{DesiredLinks, Links, Routing};
 use super::view::{NetworkView, PendingChanges, StateMismatch};
@@ -444,7 +445,7 @@ async fn clear_stale_flows(transaction: Transaction, local: &NodeNetwork) {
 /// Deletes stale conntrack entries. A failure does not block the network: the entries then expire by their own
 /// timeouts.
 async fn clear_flows(family: Family, stale: impl Fn(&Flow) -> bool + Send + 'static) {
-    let cleared = tokio::task::spawn_blocking(move || conntrack::clear(family, stale)).await;
+    let cleared = task::spawn_blocking(move || conntrack::clear(family, stale)).await;
     match cleared.map_err(std::io::Error::other).flatten() {
         Ok(0) => {}
         Ok(flows) => tracing::debug!(flows, "deleted conntrack entries of UDP flows to removed endpoints"),

@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use xebec_proto::connection_limit::{ConnectionLimiter, FirstRequest};
+use xebec_proto::task;
 
 /// A request and its response are only a few lines each.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +37,7 @@ impl StatusServer {
         address: SocketAddr,
         handler: impl Fn(&str) -> String + Send + Sync + 'static,
     ) -> StatusServer {
-        StatusServer(tokio::spawn(serve(server, address, Arc::new(handler))))
+        StatusServer(task::spawn(serve(server, address, Arc::new(handler))))
     }
 }
 

@@ -9,6 +9,7 @@ use futures::StreamExt;
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use xebec_proto::task;
 
 use super::BuiltinImageError;
 use super::contents::{Contents, LayerEntry};
@@ -34,7 +35,7 @@ impl BlobSource for Layer {
     fn fetch(&self, _: &str, _: u64) -> ChunkStream {
         let (sender, chunks) = mpsc::channel(MAX_BUFFERED_CHUNKS);
         let contents = self.0.clone();
-        tokio::task::spawn_blocking(move || {
+        task::spawn_blocking(move || {
             let out = BufWriter::with_capacity(CHUNK_SIZE, ChannelWriter(sender.clone()));
             if let Err(error) = write(&contents, out) {
                 // If the receiver was dropped, it has an error of its own.

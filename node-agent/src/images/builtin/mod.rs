@@ -22,6 +22,7 @@ use serde_json::json;
 use tokio::sync::Mutex;
 use xebec_model::architecture;
 use xebec_node_plan::images::{ImageAccess, ImageName, PullRecord};
+use xebec_proto::task;
 
 use crate::image_format::archive::{ArchivedImage, Blob, BlobLocation, Remote};
 use crate::image_format::documents::{CONFIG, LAYER, build_manifest, in_memory};
@@ -69,7 +70,7 @@ impl BuiltinImage {
             return Ok(image.clone());
         }
         let (binary, name) = (self.binary.clone(), name.full());
-        let image = tokio::task::spawn_blocking(move || build_image(&binary, name)).await;
+        let image = task::spawn_blocking(move || build_image(&binary, name)).await;
         let image = image.unwrap_or_else(|error| Err(BuiltinImageError::Write(io::Error::other(error))))?;
         Ok(cached.insert(image).clone())
     }

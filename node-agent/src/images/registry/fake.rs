@@ -13,6 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
+use xebec_proto::task;
 use xebec_proto::tls::{ClientIdentity, provider};
 
 pub(crate) const INDEX: &str = "application/vnd.oci.image.index.v1+json";
@@ -98,7 +99,7 @@ impl Registry {
         let address = listener.local_addr().unwrap();
         let (state, request_count) = (Arc::new(Mutex::new(RegistryState::default())), watch::Sender::new(0));
         let (shared, count) = (state.clone(), request_count.clone());
-        let listening = tokio::spawn(async move {
+        let listening = task::spawn(async move {
             let mut connections = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 connections.spawn(handle_connection(stream, tls.clone(), shared.clone(), count.clone()));

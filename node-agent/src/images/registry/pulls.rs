@@ -13,6 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use xebec_node_plan::images::registry::keyring::Keyring;
 use xebec_node_plan::images::{BUILTIN_REGISTRY, ImageName, with_digest};
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 use super::PullRetryPolicy;
 use super::authorization::PullCredentials;
@@ -161,7 +162,7 @@ impl Pulls {
         let (stop, progress) = (CancellationToken::new(), Arc::<Progress>::default());
         let (puller, peers) = (self.puller.clone(), self.peers.clone());
         let (stopped, task_progress) = (stop.clone(), progress.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let pull = puller.pull(&namespace, &name, &pod, &peers, task_progress);
             if let Some(outcome) = stopped.run_until_cancelled(pull).await {
                 sender.send_replace(Some(outcome.map_err(Arc::new)));

@@ -11,6 +11,7 @@ use hyper_util::rt::TokioIo;
 use xebec_node_client::{AnonymousDialer, AnonymousError};
 use xebec_proto::causes::chain;
 use xebec_proto::headers::remove_hop_by_hop;
+use xebec_proto::task;
 
 /// The paths that collectors read. Container logs and exec are only available through the masters.
 const ALLOWED_PATHS: [&str; 6] = ["configz", "healthz", "metrics", "pods", "runningpods", "stats"];
@@ -56,7 +57,7 @@ impl Forwarder {
         request.headers_mut().insert(HOST, HeaderValue::from_str(&master.to_string())?);
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         // A connection error also surfaces in the response.
-        tokio::spawn(async move { connection.await.unwrap_or_default() });
+        task::spawn(async move { connection.await.unwrap_or_default() });
         let mut response = sender.send_request(request).await?;
         remove_hop_by_hop(response.headers_mut());
         Ok(response.map(Either::Left))

@@ -15,6 +15,7 @@ use xebec_node_plan::network::nft::{Networks, NodeNetwork, ServiceTable};
 use xebec_node_plan::network::policy::Policies;
 use xebec_node_plan::network::pseudo_ipv4::PLACEHOLDER_CIDR;
 use xebec_node_plan::network::routes::{OVERLAY_ID, OVERLAY_PORT};
+use xebec_proto::task;
 
 use super::{Finding, run_isolated};
 
@@ -75,7 +76,7 @@ fn agent_rules(scope: NetworkScope) -> String {
 fn devices() -> std::io::Result<Vec<Finding>> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let (connection, handle, _) = rtnetlink::new_connection()?;
-        tokio::spawn(connection);
+        task::spawn(connection);
         let veth = device(&handle, "veth", LinkVeth::new("check0", "check1").build()).await;
         let vxlan = device(&handle, "vxlan", LinkVxlan::new("check2", OVERLAY_ID).port(OVERLAY_PORT).build()).await;
         Ok(vec![veth, vxlan])

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use xebec_node_client::Uplink;
 use xebec_node_host::clock::now;
 use xebec_node_plan::unix_millis::UnixMillis;
+use xebec_proto::task;
 
 use super::kernel::NFTABLES;
 use super::{Finding, Status, clock, file_checks, kernel_probes, known_masters, masters, ports, search_path};
@@ -28,7 +29,7 @@ impl HostMonitor {
     pub(crate) fn start(config: &AgentConfig) -> HostMonitor {
         let (sender, failures) = watch::channel(None);
         let config = config.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::select! {
                 _ = async { tokio::join!(check_loop(&config, &sender), log_clock_and_masters(&config)) } => {}
                 () = sender.closed() => {}

@@ -23,6 +23,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Router;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 /// The directory of the PodResources socket, under the kubelet directory.
 pub(crate) const POD_RESOURCES_DIR: &str = "pod-resources";
@@ -96,7 +97,7 @@ fn remove_sockets(directory: &Path) -> io::Result<()> {
 /// ends do.
 fn with_valid_authority(client: UnixStream) -> DuplexStream {
     let (pipe, server) = duplex(PIPE_SIZE);
-    tokio::spawn(async move {
+    task::spawn(async move {
         let (mut from_client, mut to_client) = client.into_split();
         let (mut from_server, mut to_server) = split(pipe);
         let requests = async {

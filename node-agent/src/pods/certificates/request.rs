@@ -11,6 +11,7 @@ use xebec_model::KindDescriptor;
 use xebec_model::kinds::{NODE, POD_CERTIFICATE_REQUEST, SERVICE_ACCOUNT};
 use xebec_model::value::text;
 use xebec_node_plan::desired::certificates::{Credential, RequestOutcome};
+use xebec_proto::task;
 
 use super::key::PodKey;
 use crate::steps::PodContext;
@@ -30,7 +31,7 @@ pub(super) async fn obtain(
     let account = get(pod, &SERVICE_ACCOUNT, pod.namespace(), account).await?;
     let node = get(pod, &NODE, "", &pod.node.config.node_name).await?;
     let (key_type, uid) = (source.key_type.clone(), pod.uid().to_owned());
-    let key = tokio::task::spawn_blocking(move || PodKey::generate(&key_type, &uid));
+    let key = task::spawn_blocking(move || PodKey::generate(&key_type, &uid));
     let key = key.await.map_err(|error| error.to_string())??;
     let request = request(pod, source, &key, [&account["metadata"], &node["metadata"]]);
     let created = pod.node.objects.create(&POD_CERTIFICATE_REQUEST, pod.namespace(), &request).await;

@@ -17,6 +17,7 @@ use xebec_node_client::{StreamConnection, StreamDialer};
 use xebec_node_host::layout::Layout;
 use xebec_node_host::shares::FairLimiter;
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 use xebec_proto::v1::open_stream::Kind;
 use xebec_proto::v1::{OpenStream, StreamFrame, stream_frame::Frame};
 
@@ -87,7 +88,7 @@ impl Streams {
     /// Serves one stream on its own task.
     pub fn serve(&self, open: OpenStream, dialer: StreamDialer) {
         let this = self.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             match dialer.dial().await {
                 Ok(connection) => this.serve_on(open, connection).await,
                 Err(error) => tracing::warn!(error = chain(&error), "failed to open stream"),

@@ -13,6 +13,7 @@ use xebec_node_plan::pod_spec::lookup::container_of;
 use xebec_node_plan::pod_spec::restart::retry_delay;
 use xebec_node_plan::resources::device_claims;
 use xebec_proto::causes::chain;
+use xebec_proto::task::{self, JoinSetExt};
 
 use super::{Next, PodWorker};
 use crate::pods::repair::{PodMounts, RepairRound};
@@ -58,7 +59,7 @@ impl PodWorker {
             PodAction::PreStop { container, cause, deadline } => {
                 let started = ContainerEvent::PreStopBegun(cause, deadline);
                 if let Some(id) = self.running_id(&container) {
-                    self.tasks.spawn(steps::probe::pre_stop(pod, container.clone(), id, deadline));
+                    self.tasks.spawn_boxed(steps::probe::pre_stop(pod, container.clone(), id, deadline));
                 }
                 self.record(desired, PodEvent::Container(container, started));
             }
@@ -123,13 +124,13 @@ impl PodWorker {
         };
         self.clone_mounts(pod);
         if let ContainerEvent::FetchBegun(image) = &outcome.event {
-            self.tasks.spawn(steps::image::fetch(pod.clone(), container.clone(), image.clone()));
+            self.tasks.spawn_boxed(steps::image::fetch(pod.clone(), container.clone(), image.clone()));
         }
         self.record(&pod.desired, PodEvent::Container(container.clone(), outcome.event));
         let running = self.observed.container(&container).running().cloned();
         if let Some(running) = running {
             let watch = steps::exit::watch(pod.clone(), container, attempt, running, outcome.pump);
-            self.tasks.spawn(watch);
+            self.tasks.spawn_boxed(watch);
         }
     }
 
@@ -151,7 +152,7 @@ impl PodWorker {
     fn post_start(&mut self, pod: PodContext, container: String) {
         let desired = pod.desired.clone();
         if let Some(id) = self.running_id(&container) {
-            self.tasks.spawn(steps::probe::post_start(pod, container.clone(), id));
+            self.tasks.spawn_boxed(steps::probe::post_start(pod, container.clone(), id));
         }
         self.record(&desired, PodEvent::Container(container, ContainerEvent::PostStartBegun));
     }
@@ -159,7 +160,7 @@ impl PodWorker {
     fn probe(&mut self, pod: PodContext, container: String, kind: ProbeKind) {
         let desired = pod.desired.clone();
         if let Some(id) = self.running_id(&container) {
-            self.tasks.spawn(steps::probe::probe(pod, container.clone(), id, kind));
+            self.tasks.spawn_boxed(steps::probe::probe(pod, container.clone(), id, kind));
         }
         self.record(&desired, PodEvent::Container(container, ContainerEvent::ProbeBegun(kind)));
     }
@@ -200,7 +201,7 @@ impl PodWorker {
 
     async fn forget(&mut self, pod: &PodContext) -> Next {
         let context = pod.clone();
-        let removed = tokio::task::spawn_blocking(move || steps::release::remove_files(&context)).await;
+        let removed = task::spawn_blocking(move || steps::release::remove_files(&context)).await;
         match removed.expect("the removal task neither panics nor is cancelled") {
             Ok(()) => Next::Stop,
             Err(error) => {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use xebec_node_plan::desired::Desired;
 use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::observed::Preparation;
+use xebec_proto::task;
 
 use super::PodWorker;
 use crate::linux::drift::Drift;
@@ -44,7 +45,7 @@ impl PodWorker {
         if !self.mounts.is_intact(pod, round) {
             let (mut mounts, observed) = (std::mem::take(&mut self.mounts), self.observed.clone());
             let context = with_tokens(pod, &self.tokens);
-            let restored = tokio::task::spawn_blocking(move || (mounts.restore(&context, &observed), mounts)).await;
+            let restored = task::spawn_blocking(move || (mounts.restore(&context, &observed), mounts)).await;
             (drifts, self.mounts) = restored.unwrap_or_default();
             drifts.extend(self.check_sandbox(pod));
         }

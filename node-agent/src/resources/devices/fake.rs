@@ -24,6 +24,7 @@ use xebec_proto::device_plugin::{
     RegisterRequest,
 };
 use xebec_proto::plugin_registration::PluginInfo;
+use xebec_proto::task;
 use xebec_test_support::wait;
 
 use super::{Devices, Registrar};
@@ -48,7 +49,7 @@ impl RegistrationTask {
     pub(crate) fn start(config: &AgentConfig, devices: &Arc<Devices>) -> RegistrationTask {
         let registrar = Registrar::open(config, devices.clone()).unwrap();
         let stop = CancellationToken::new();
-        RegistrationTask { task: tokio::spawn(registrar.serve(stop.clone())), stop }
+        RegistrationTask { task: task::spawn(registrar.serve(stop.clone())), stop }
     }
 
     pub(crate) async fn shutdown(self) {
@@ -105,7 +106,7 @@ impl FakePlugin {
         let stop = CancellationToken::new();
         let service = DevicePluginServer::new(Service { plugin: self.clone(), stop: stop.clone() });
         let server = Server::builder().add_service(service).serve_with_incoming(clients);
-        RunningPlugin { server: tokio::spawn(async move { server.await.unwrap() }), _stop: stop.drop_guard() }
+        RunningPlugin { server: task::spawn(async move { server.await.unwrap() }), _stop: stop.drop_guard() }
     }
 
     /// Starts the plugin in the plugin registry directory. It serves everything on one socket, so it reports no

@@ -15,6 +15,7 @@ use xebec_node_plan::resources::devices::registration::{check, socket};
 use xebec_proto::causes::chain;
 use xebec_proto::device_plugin::registration_server::{Registration, RegistrationServer};
 use xebec_proto::device_plugin::{Empty, RegisterRequest};
+use xebec_proto::task;
 
 use super::Devices;
 use super::plugin::Plugin;
@@ -95,7 +96,7 @@ impl Registrar {
         let listener = async move {
             stop.run_until_cancelled(watching).await;
         };
-        listeners.insert(resource.to_owned(), tokio::spawn(listener));
+        listeners.insert(resource.to_owned(), task::spawn(listener));
         tracing::info!(resource, "device plugin registered");
         Ok(())
     }

@@ -17,6 +17,7 @@ use xebec_node_plan::desired::Desired;
 use xebec_node_plan::storage::csi::held_volumes::{HeldVolume, RequestedPath, VolumeId};
 use xebec_node_plan::storage::csi::request::{DriverVolume, Expansion, VolumeRequestError, requests};
 use xebec_node_plan::storage::volumes::ClaimError;
+use xebec_proto::task;
 
 use super::builtin::shared_resource;
 use super::directories::{create_dir, failed, read_mount_table, remove, resolve_parent};
@@ -318,7 +319,7 @@ fn failed_mount(volume: &DriverVolume, source: CsiError) -> VolumeError {
 /// Applies the pod's `fsGroup` on a blocking thread, because there may be many files.
 async fn apply_fs_group(desired: Arc<Desired>, volume: PathBuf) -> Result<(), CsiError> {
     let path = volume.clone();
-    let result = tokio::task::spawn_blocking(move || volumes::apply_fs_group(&path, desired.spec())).await;
+    let result = task::spawn_blocking(move || volumes::apply_fs_group(&path, desired.spec())).await;
     match result.expect("changing ownership does not panic, and is not cancelled") {
         // Ownership cannot be changed on a read-only file system, such as a write-protected disk.
         Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => Ok(()),

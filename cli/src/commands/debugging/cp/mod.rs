@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use file_spec::{FileSpec, PodFile};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
+use xebec_proto::task;
 use xebec_proto::v1::ExecOpen;
 
 use super::exec::{CommandEvent, RemoteCommand};
@@ -80,7 +81,7 @@ async fn upload(remote: &Remote, from: PathBuf, to: &PodFile) -> Result<()> {
     }
     let mut command = remote.start(&unpack, true).await?;
     let input = command.input.clone();
-    let packing = tokio::task::spawn_blocking(move || archive::pack(&from, &name, input));
+    let packing = task::spawn_blocking(move || archive::pack(&from, &name, input));
     let code = command.wait().await?;
     ensure!(code == 0, "tar in the container failed with exit code {code}");
     packing.await.context("pack the files")?
@@ -103,7 +104,7 @@ async fn download(remote: &Remote, from: &PodFile, to: &Path) -> Result<()> {
     let mut command = remote.start(&["tar", "cf", "-", "-C", dir, &name], false).await?;
     let (chunks, receiver) = mpsc::channel(CHUNK_QUEUE_SIZE);
     let to = to.to_owned();
-    let unpacking = tokio::task::spawn_blocking(move || unpack(receiver, &name, &to));
+    let unpacking = task::spawn_blocking(move || unpack(receiver, &name, &to));
     let code = loop {
         match command.next().await? {
             // The unpacking task has stopped; its error is reported below.

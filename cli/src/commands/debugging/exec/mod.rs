@@ -10,6 +10,7 @@ use command::send;
 pub(in crate::commands) use command::{CommandEvent, RemoteCommand};
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
+use xebec_proto::task;
 use xebec_proto::v1::exec_input::Input;
 use xebec_proto::v1::{ExecInput, ExecOpen};
 
@@ -48,10 +49,10 @@ pub(super) async fn relay(session: &Session, open: ExecOpen) -> Result<i32> {
     let _raw = if tty && stdin { terminal::RawMode::enter()? } else { None };
     let mut command = RemoteCommand::start(session, open).await?;
     if tty {
-        tokio::spawn(terminal::follow_size(command.input.clone(), is_attachment));
+        task::spawn(terminal::follow_size(command.input.clone(), is_attachment));
     }
     if stdin {
-        tokio::spawn(forward_stdin(command.input.clone()));
+        task::spawn(forward_stdin(command.input.clone()));
     }
     loop {
         match command.next().await? {

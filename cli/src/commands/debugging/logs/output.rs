@@ -1,6 +1,7 @@
 //! The destination of followed logs.
 
 use anyhow::{Context, Result};
+use xebec_proto::task;
 
 use crate::print::{self, Screen};
 
@@ -22,7 +23,7 @@ impl LogOutput {
             LogOutput::AboveStatus(_) if lines.is_empty() => Ok(()),
             LogOutput::AboveStatus(screen) => {
                 let screen = screen.clone();
-                tokio::task::spawn_blocking(move || screen.print(&lines)).await.context("print a log")?
+                task::spawn_blocking(move || screen.print(&lines)).await.context("print a log")?
             }
         }
     }

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use xebec_proto::task;
 use xebec_proto::v1::port_forward_input::Input;
 use xebec_proto::v1::{PortForwardInput, PortForwardOpen};
 
@@ -60,7 +61,7 @@ async fn accept(session: Arc<Session>, listener: TcpListener, open: PortForwardO
     let last_failure = Arc::new(LastFailure::default());
     loop {
         let (tcp, _) = listener.accept().await.context("accept a connection")?;
-        tokio::spawn(serve(session.clone(), open.clone(), tcp, last_failure.clone()));
+        task::spawn(serve(session.clone(), open.clone(), tcp, last_failure.clone()));
     }
 }
 
@@ -95,7 +96,7 @@ async fn forward_connection(session: &Session, open: PortForwardOpen, tcp: TcpSt
     let (reader, mut writer) = tcp.into_split();
     let (input, messages) = mpsc::channel(CHUNK_QUEUE_SIZE);
     send(&input, Input::Open(open)).await?;
-    let sending = tokio::spawn(copy_to_cluster(reader, input));
+    let sending = task::spawn(copy_to_cluster(reader, input));
     let result = copy_to_local(session, messages, &mut writer).await;
     sending.abort();
     result

@@ -13,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::TcpStream;
 use xebec_proto::dial::connect_http1;
+use xebec_proto::task;
 
 use super::Body;
 use crate::client::{CONNECT_TIMEOUT, Link, RequestTrace};
@@ -38,7 +39,7 @@ pub(super) async fn send(
     keep_alive(stream.get_ref().0, keepalive).context("enable TCP keep-alive")?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // Connection errors surface through the response.
-    tokio::spawn(async move { connection.with_upgrades().await.unwrap_or_default() });
+    task::spawn(async move { connection.with_upgrades().await.unwrap_or_default() });
     let trace = RequestTrace::new(link.verbosity, &request);
     let response = sender.send_request(request).await;
     trace.log(response.as_ref());
@@ -49,7 +50,7 @@ pub(super) async fn send(
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Ok(response.map(Either::Left));
     }
-    tokio::spawn(relay_upgraded(caller, hyper::upgrade::on(&mut response)));
+    task::spawn(relay_upgraded(caller, hyper::upgrade::on(&mut response)));
     Ok(response.map(|_| Either::Right(Full::default())))
 }
 

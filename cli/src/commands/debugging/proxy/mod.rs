@@ -25,6 +25,7 @@ use nix::sys::stat::{Mode, umask};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use xebec_proto::percent;
+use xebec_proto::task;
 
 use crate::args::{Connection, ProxyArguments};
 use crate::client::{Link, Session};
@@ -57,7 +58,7 @@ pub(crate) async fn run(connection: &Connection, arguments: ProxyArguments) -> R
         print::line(&format!("Starting to serve on {}", path.display()))?;
         loop {
             let (stream, _) = listener.accept().await.context("accept a connection")?;
-            tokio::spawn(serve(proxy.clone(), stream));
+            task::spawn(serve(proxy.clone(), stream));
         }
     }
     let address = (proxy.arguments.address, proxy.arguments.port);
@@ -66,7 +67,7 @@ pub(crate) async fn run(connection: &Connection, arguments: ProxyArguments) -> R
     print::line(&format!("Starting to serve on {}", listener.local_addr().context("find the local port")?))?;
     loop {
         let (stream, _) = listener.accept().await.context("accept a connection")?;
-        tokio::spawn(serve(proxy.clone(), stream));
+        task::spawn(serve(proxy.clone(), stream));
     }
 }
 

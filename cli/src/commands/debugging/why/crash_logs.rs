@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, FutureExt, Shared};
 use serde_json::Value;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
+use xebec_proto::task;
 use xebec_proto::v1::LogsRequest;
 
 use super::pod_context::{PodContext, list, text};
@@ -72,7 +73,7 @@ impl CrashLogs {
         let cached =
             self.cache.get(&container).filter(|(cached, _)| *cached == termination).map(|(_, line)| line.clone());
         let line = cached.unwrap_or_else(|| {
-            let task = tokio::spawn(read);
+            let task = task::spawn(read);
             let line = async move { task.await.ok().flatten() }.boxed().shared();
             self.cache.insert(container, (termination, line.clone()));
             line

@@ -14,6 +14,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use xebec_proto::log_retry;
 use xebec_proto::retries::FailureStreak;
+use xebec_proto::task::JoinSetExt;
 
 use super::ports::{Port, Protocol};
 
@@ -35,15 +36,15 @@ pub(super) async fn forward(port: Port, to: SocketAddr) -> io::Result<JoinSet<()
     match port.protocol {
         Protocol::Tcp => {
             let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-            tasks.spawn(accept(listen(Ipv4Addr::LOCALHOST.into(), port).await?, to, slots.clone(), |_| true));
+            tasks.spawn_boxed(accept(listen(Ipv4Addr::LOCALHOST.into(), port).await?, to, slots.clone(), |_| true));
             // Without IPv6, localhost has only the IPv4 address.
             if let Ok(listener) = listen(Ipv6Addr::LOCALHOST.into(), port).await {
-                tasks.spawn(accept(listener, to, slots, |_| true));
+                tasks.spawn_boxed(accept(listener, to, slots, |_| true));
             }
         }
         Protocol::Udp => {
             let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, port.number)).await?;
-            tasks.spawn(relay(Arc::new(socket), to));
+            tasks.spawn_boxed(relay(Arc::new(socket), to));
         }
     }
     Ok(tasks)
@@ -107,7 +108,7 @@ async fn relay(socket: Arc<UdpSocket>, to: SocketAddr) {
         if !clients.contains_key(&client) && clients.len() < MAX_UDP_CLIENTS {
             let Ok(server) = connect_udp(to).await else { continue };
             let server = Arc::new(server);
-            let reply_task = tasks.spawn(relay_replies(server.clone(), socket.clone(), client));
+            let reply_task = tasks.spawn_boxed(relay_replies(server.clone(), socket.clone(), client));
             clients.insert(client, (server, reply_task));
         }
         if let Some((server, _)) = clients.get(&client) {

@@ -17,6 +17,7 @@ use async_trait::async_trait;
 use futures::TryStreamExt;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{Error, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt};
+use xebec_proto::task;
 use xebec_store::DiskFile;
 
 use super::error::SnapshotError;
@@ -184,7 +185,7 @@ async fn send(upload: &mut dyn MultipartUpload, file: Arc<dyn DiskFile>, length:
             let mut part = vec![0; usize::try_from(size).unwrap_or_default()];
             file.read_at(sent, &mut part).map(|()| part)
         };
-        let part = tokio::task::spawn_blocking(read).await?.map_err(disk_error)?;
+        let part = task::spawn_blocking(read).await?.map_err(disk_error)?;
         upload.put_part(part.into()).await?;
         sent += size;
     }

@@ -23,6 +23,7 @@ use xebec_node_plan::network::encryption::{
 use xebec_node_plan::network::routes;
 use xebec_node_plan::network::routes::{OVERLAY_DEVICE, overlay_overhead};
 use xebec_proto::causes::chain;
+use xebec_proto::task;
 
 use super::overlay;
 use crate::netlink::snapshot::Snapshot;
@@ -184,7 +185,7 @@ impl Encryption {
         peers: &[Peer],
     ) -> Result<([DeviceState; 2], Vec<String>), NetworkError> {
         let (keys, remotes) = (self.saved.value().keys.clone(), remotes(peers, key_epochs));
-        let result = tokio::task::spawn_blocking(move || wireguard::program(&keys, &remotes)).await;
+        let result = task::spawn_blocking(move || wireguard::program(&keys, &remotes)).await;
         let result = result.map_err(io::Error::other).flatten();
         result.map_err(|source| NetworkError::Io { operation: "program", path: "WireGuard".into(), source })
     }

@@ -15,6 +15,7 @@ use xebec_node_plan::storage::csi::builtin::disk::{Disk, DiskAction, format_opti
 use xebec_node_plan::storage::csi::builtin::is_read_only;
 use xebec_node_plan::storage::csi::builtin::iscsi::target;
 use xebec_node_plan::storage::csi::request::DriverVolume;
+use xebec_proto::task;
 
 use super::{CsiError, NodePaths, iscsi};
 use crate::linux::mount_table::MOUNTINFO;
@@ -150,7 +151,7 @@ pub(super) async fn check_unused(paths: &NodePaths, device: &Path) -> Result<(),
 
 /// Runs disk I/O that may take minutes on a blocking thread.
 async fn run_blocking(work: impl FnOnce() -> Result<(), CsiError> + Send + 'static) -> Result<(), CsiError> {
-    tokio::task::spawn_blocking(work).await.expect("this work does not panic, and is not cancelled")
+    task::spawn_blocking(work).await.expect("this work does not panic, and is not cancelled")
 }
 
 /// Waits for the disk to appear and returns its device.
