@@ -4,12 +4,15 @@ on:
   push:
     branches: [main, next]
   pull_request:
+  # Runs `cargo xtask test --all`.
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -33,7 +36,11 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - name: Install the toolchain of rust-toolchain.toml
         run: rustup toolchain install
-      - name: Run all checks as root
+      - name: Install micromamba, for the packaged kubectl and helm
+        run: |
+          "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge micromamba
+          sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
+      - name: Run the checks as root
         run: |
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" "RUSTUP_HOME=$(rustup show home)" .ci/run
+          sudo env "PATH=$PATH" "RUSTUP_HOME=$(rustup show home)" .ci/run ${{ github.event_name == 'schedule' && '--all' || '' }}

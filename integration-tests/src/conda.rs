@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::command;
 
 /// Installs a package, given as `NAME=VERSION`, so that its programs are in `prefix/bin`. Returns false if micromamba
-/// or the package is unavailable; the caller then compiles the program.
+/// or the package is unavailable.
 pub fn install(package: &str, prefix: &Path) -> bool {
     if !command::is_installed("micromamba") {
         return false;
@@ -14,5 +14,5 @@ pub fn install(package: &str, prefix: &Path) -> bool {
     let prefix = prefix.display().to_string();
     let created =
         command::run("micromamba", &["create", "--yes", "--prefix", &prefix, "--channel=conda-forge", package]);
-    created.inspect_err(|error| eprintln!("{error:#}; building it instead")).is_ok()
+    created.inspect_err(|error| eprintln!("{error:#}")).is_ok()
 }

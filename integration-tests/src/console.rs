@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use crate::artifacts::workspace;
+use crate::skip::Missing;
 use crate::{command, conda};
 
 /// What is missing if [`ConsoleTools::find`] finds nothing.
@@ -35,6 +36,12 @@ impl ConsoleTools {
             tools.npm(&["ci", "--loglevel=error"], &[])?;
         }
         Ok(Some(tools))
+    }
+
+    /// Like [`ConsoleTools::find`], for browser tests. Fails with [`Missing`] if the machine cannot run them.
+    pub fn with_browser() -> Result<ConsoleTools> {
+        ensure!(command::is_installed("chromium") || std::env::var_os("CHROMIUM").is_some(), Missing::new("chromium"));
+        Ok(ConsoleTools::find()?.ok_or_else(|| Missing::new(REQUIREMENT))?)
     }
 
     /// Runs a script of `package.json`.

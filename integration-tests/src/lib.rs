@@ -60,4 +60,4 @@ mod compat;
 
 #[doc(hidden)]
 pub use compat::*;
-pub use xebec_test_support::{skip, wait};
+pub use xebec_test_support::{machine, skip, wait};

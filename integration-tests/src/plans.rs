@@ -3,7 +3,7 @@
 pub use crate::compat::deprecated_plans_aliases::*;
 use crate::hosts::{ClusterPlan, IpFamilies};
 
-/// Returns every plan.
+/// Returns every plan except the additional ones of [`scenarios`].
 pub fn all() -> [ClusterPlan; 14] {
     [
         up(),
@@ -43,6 +43,12 @@ pub fn test() -> ClusterPlan {
         workers: 2,
         families: IpFamilies::Ipv4,
     }
+}
+
+/// For cluster scenarios that run at the same time. The first is [`test()`].
+pub fn scenarios() -> Vec<ClusterPlan> {
+    let additional = |prefix: &str, subnet| ClusterPlan { prefix: prefix.to_owned(), subnet, ..test() };
+    vec![test(), additional("xebec-tst2", [10, 103, 0]), additional("xebec-tst3", [10, 104, 0])]
 }
 
 /// For `cargo xtask bench busy`.

@@ -8,9 +8,11 @@ use cargo_metadata::Package;
 use clap::Args;
 use xebec_integration_tests::artifacts::workspace;
 use xebec_integration_tests::command;
+use xebec_integration_tests::machine::Need;
 
-use crate::tests::{SCENARIO_ARGS, members, run_for_crates, scenario_names};
-use crate::{cargo, console, sim, tidy};
+use crate::cargo::Report;
+use crate::tests::{members, run_for_crates, scenario_names, scenarios};
+use crate::{cargo, console, setup, sim, tidy};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -30,7 +32,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let members = members()?;
     let crates = select(&members, &changed_files(&workspace(), &options.since)?, &options.package)?;
     if !options.scenarios.is_empty() {
-        ensure!(nix::unistd::geteuid().is_root(), "scenarios need root, for network namespaces and containers");
+        setup::require(Need::Pods)?;
         ensure_all_match(&options.scenarios, &scenario_names()?)?;
     }
     let names: Vec<&str> = crates.iter().map(|package| package.name.as_str()).collect();
@@ -43,19 +45,19 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     // Cargo skips every crate that the change does not affect.
     cargo::lints()?;
-    let mut passed = run_for_crates(&crates)?;
+    let mut reports = vec![run_for_crates(&crates)?];
     if names.contains(&"xebec-sim") {
-        passed += sim::tests()?;
+        reports.push(sim::tests()?);
     }
     if !options.scenarios.is_empty() {
         let words: Vec<&str> = options.scenarios.iter().map(String::as_str).collect();
-        let arguments = [SCENARIO_ARGS.as_slice(), &["--"], &words].concat();
-        passed += cargo::concurrent_test_step("scenarios", &arguments, &[])?;
+        reports.push(scenarios(&words)?);
     }
     if names.is_empty() {
         eprintln!("── no crate differs from {}; select crates to test with --since or --package", options.since);
     }
-    eprintln!("── check: ok, {passed} tests passed, {} s", started.elapsed().as_secs());
+    let report = Report::combine(reports.into_iter().map(Ok))?;
+    eprintln!("{report}\n── check: ok, {} s", started.elapsed().as_secs());
     Ok(())
 }
 
@@ -88,7 +90,7 @@ fn owner<'a>(members: &'a [Package], file: &Path) -> Option<&'a Package> {
     manifests.find_map(|manifest| members.iter().find(|member| member.manifest_path == manifest))
 }
 
-/// The harness accepts a word that selects nothing, so a misspelt scenario would pass.
+/// Finds a misspelt scenario before the lints and tests take their time.
 fn ensure_all_match(words: &[String], scenarios: &[String]) -> Result<()> {
     for word in words {
         let exists = scenarios.iter().any(|name| name.contains(word));

@@ -3,10 +3,11 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Args;
 use xebec_integration_tests::artifacts;
 use xebec_integration_tests::churn::{self, ChurnConfig};
+use xebec_integration_tests::machine::Need;
 
 use crate::setup;
 use crate::up::progress::Progress;
@@ -45,7 +46,7 @@ pub(crate) struct Options {
 
 /// Runs the churn test on a dedicated cluster and reports what clients observed. Any failed request is an error.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
+    setup::require(Need::Mounts)?;
     setup::run(options.yes)?;
     let progress = Progress::start();
     let profile = crate::profile(options.release);

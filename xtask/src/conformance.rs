@@ -8,6 +8,7 @@ use clap::Args;
 use xebec_integration_tests::artifacts::workspace;
 use xebec_integration_tests::conformance::gateways::GatewaySuite;
 use xebec_integration_tests::conformance::{self, Outcome, SpecState, Table, TestBinaries, TestSelection};
+use xebec_integration_tests::machine::Need;
 
 use crate::setup;
 use crate::up::progress::Progress;
@@ -72,7 +73,7 @@ pub(crate) struct Options {
 /// Builds everything, starts a cluster, runs the tests, and reports improvements and regressions. A regression is an
 /// error.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
+    setup::require(Need::Mounts)?;
     let selection = test_selection(options)?;
     let programs = if options.quick { TestBinaries::build_for_quick_tests } else { TestBinaries::build };
     setup::run(options.yes)?;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::artifacts::workspace;
 use xebec_integration_tests::command;
+use xebec_integration_tests::machine::Need;
 
 use crate::package::host;
 use crate::{cargo, setup};
@@ -16,7 +17,7 @@ const RELEASES: [(&str, bool); 3] = [("bullseye", false), ("bookworm", true), ("
 const TESTS: [&str; 6] = ["test-crate", "xebec-node-network", "--test", "network", "--", "--include-ignored"];
 
 pub(crate) fn run(yes: bool) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "network namespaces need root");
+    setup::require(Need::Mounts)?;
     setup::run(yes)?;
     setup::install(&[("mmdebstrap", "installs the firewalls of each Debian release in a directory")], yes)?;
     for (codename, has_usable_nft) in RELEASES {

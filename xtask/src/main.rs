@@ -10,11 +10,10 @@ mod codegen;
 mod console;
 mod fuzz;
 mod setup;
-mod tests;
 mod tidy;
-mod up;
 
 mod tools;
+mod up;
 
 mod bench;
 mod book;
@@ -22,18 +21,20 @@ mod churn;
 mod compatibility;
 mod conformance;
 mod deny;
-mod endurance;
 mod exports;
 mod kustomize;
 mod package;
 mod programs;
-mod runtimes;
 mod sim;
 mod upgrade;
 
+mod tests;
+
 mod check;
+mod endurance;
 mod firewalls;
 mod release_check;
+mod runtimes;
 mod vm;
 
 #[cfg(test)]
@@ -41,11 +42,11 @@ mod documented_commands;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::thread;
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
-use xebec_integration_tests::{artifacts, wait};
+use tests::tiers;
+use xebec_integration_tests::artifacts;
 
 /// Development tasks for Xebec.
 #[derive(Parser)]
@@ -64,7 +65,7 @@ enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// Start a local cluster, deploy the sample shop, and run until Ctrl-C
+    /// Start a local cluster, deploy the sample shop, and run until Ctrl-C; where pods cannot run, start only masters
     Up {
         /// Install packages without prompting
         #[arg(long)]
@@ -80,12 +81,10 @@ enum Command {
     Down,
     /// Before a commit: format, lint and test the changed crates, lint their dependents, and run the named scenarios
     Check(check::Options),
-    /// Run setup, then verify with Debian's containerd and runc
-    Test {
-        /// Install packages without prompting
-        #[arg(long)]
-        yes: bool,
-    },
+    /// Run the Rust tests and the main cluster scenarios; those that this machine cannot run are skipped and named
+    Test(tiers::Options),
+    /// Check the format, project rules, licences, the manual and the console, and run clippy
+    Lint,
     /// Run all checks without changing files: format, tidy, licences, lints, documentation, tests, cluster scenarios,
     /// and pod tests on other runtimes
     Verify {
@@ -179,14 +178,18 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> Result<()> {
+    if matches!(command, Command::Up { .. } | Command::Test(_) | Command::Lint) {
+        cargo::use_cheap_settings()?;
+    }
     match command {
         Command::Setup { yes } => setup::run(yes).and_then(|()| setup::clients()),
-        Command::Up { yes, release, once } => setup::run(yes).and_then(|()| up::run(profile(release), once)),
+        Command::Up { yes, release, once } => up::run(profile(release), yes, once),
         Command::Down => up::down(),
         Command::Check(options) => check::run(&options),
-        Command::Test { yes } => setup::for_tests(yes).and_then(|()| verify()),
+        Command::Test(options) => tiers::test(&options),
+        Command::Lint => tiers::lint(),
         Command::Verify { runtimes, no_runtimes, fuzz } => {
-            verify()?;
+            tiers::all()?;
             let on_other_runtimes = match (runtimes, no_runtimes) {
                 (true, _) => runtimes::run(&runtimes::Options::default()),
                 (_, true) => Ok(()),
@@ -229,33 +232,6 @@ fn xebec(explicit_path: Option<&Path>, profile: artifacts::Profile) -> Result<Pa
         Some(binary) => binary.canonicalize().with_context(|| format!("find {}", binary.display())),
         None => artifacts::xebec(profile),
     }
-}
-
-/// Builds the third-party clients in parallel with the workspace, because its last crates leave a CPU idle.
-fn verify() -> Result<()> {
-    thread::scope(|scope| {
-        // The tests that use the clients need root.
-        let is_needed = nix::unistd::geteuid().is_root();
-        let clients = scope.spawn(move || if is_needed { setup::clients() } else { Ok(()) });
-        let checked = check();
-        if checked.is_err() {
-            wait::interrupt();
-        }
-        let built = clients.join().expect("building clients does not panic");
-        checked.and(built)
-    })?;
-    tests::run()
-}
-
-/// Runs the checks that precede the tests, cheapest first.
-fn check() -> Result<()> {
-    cargo::step("format", &["fmt", "--all", "--check"])?;
-    tidy::run()?;
-    deny::run()?;
-    book::run()?;
-    console::check()?;
-    cargo::lints()?;
-    tests::build()
 }
 
 fn fix() -> Result<()> {

@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use xebec_integration_tests::applications;
 use xebec_integration_tests::applications::Applications;
 use xebec_integration_tests::artifacts::Profile;
+use xebec_integration_tests::machine::Need;
 
 use crate::setup;
 use crate::up::progress::Progress;
@@ -28,7 +29,7 @@ pub(crate) struct Options {
 
 /// Builds the software, starts a cluster, and installs each in turn. Fails if any of them does not work.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
+    setup::require(Need::Mounts)?;
     setup::run(options.yes)?;
     let progress = Progress::start();
     let report = |message: &str| progress.step(message);

@@ -8,7 +8,9 @@ use nix::sched::{CloneFlags, unshare};
 use xebec_integration_tests::artifacts::BINARY_VARIABLE;
 use xebec_integration_tests::binaries::runtimes::containerds;
 use xebec_integration_tests::command;
+use xebec_integration_tests::machine::Need;
 
+use crate::cargo::Report;
 use crate::{cargo, setup, tests};
 
 /// Script that hides cgroup v2. crun rejects a host that has controllers in both cgroup versions, and writes into
@@ -51,7 +53,7 @@ pub(crate) struct Options {
 
 /// Runs the pod tests on crun, then on newer containerd releases.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "containers need root");
+    setup::require(Need::Mounts)?;
     setup::run(options.yes)?;
     setup::install(&setup::CRUN, options.yes)?;
     let xebec = options.xebec.as_deref().map(std::path::absolute).transpose().context("find the binary")?;
@@ -60,7 +62,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Like `run`, but a runtime that cannot be installed or built is reported and skipped.
 pub(crate) fn run_where_possible() -> Result<()> {
-    if !nix::unistd::geteuid().is_root() {
+    if !Need::Pods.is_met() {
         return Ok(());
     }
     let report_skipped = |error: &anyhow::Error| eprintln!("── not tested: {error:#}");
@@ -77,10 +79,10 @@ fn run_on(has_crun: bool, containerds: &[PathBuf], xebec: Option<&Path>) -> Resu
     // Use a separate thread, because it may enter its own mount namespace.
     let on_crun = has_crun.then(|| std::thread::scope(|scope| scope.spawn(|| on_crun(xebec)).join()));
     let on_crun = on_crun.map(|result| result.unwrap_or_else(|_| bail!("the thread running the crun tests panicked")));
-    tests::combine_results(on_crun.into_iter().chain(containerds.iter().map(|bin| on_containerd(bin, xebec)))).map(drop)
+    Report::combine(on_crun.into_iter().chain(containerds.iter().map(|bin| on_containerd(bin, xebec)))).map(drop)
 }
 
-fn on_crun(xebec: Option<&Path>) -> Result<usize> {
+fn on_crun(xebec: Option<&Path>) -> Result<Report> {
     let v2_controllers = std::fs::read_to_string("/sys/fs/cgroup/unified/cgroup.controllers").unwrap_or_default();
     if !v2_controllers.trim().is_empty() {
         unshare(CloneFlags::CLONE_NEWNS).context("create a mount namespace")?;
@@ -91,11 +93,11 @@ fn on_crun(xebec: Option<&Path>) -> Result<usize> {
         &tests::POD_TEST_ARGS,
         &[tests::REAL_CONTAINERD_ENV[0], ("XEBEC_REAL_RUNTIME", "crun")],
     );
-    tests::combine_results([pods, run_scenarios("crun", xebec, ("XEBEC_RUNTIME", "crun"))])
+    Report::combine([pods, run_scenarios("crun", xebec, ("XEBEC_RUNTIME", "crun"))])
 }
 
 /// Runs the tests on the containerd in `bin`. The directory goes first in `PATH`, where containerd looks up its shim.
-fn on_containerd(bin: &Path, xebec: Option<&Path>) -> Result<usize> {
+fn on_containerd(bin: &Path, xebec: Option<&Path>) -> Result<Report> {
     let inherited_path = std::env::var_os("PATH").unwrap_or_default();
     let dirs = std::iter::once(bin.to_owned()).chain(std::env::split_paths(&inherited_path));
     let path = std::env::join_paths(dirs).context("add a directory to PATH")?;
@@ -103,16 +105,17 @@ fn on_containerd(bin: &Path, xebec: Option<&Path>) -> Result<usize> {
     let name = bin.file_name().unwrap_or_default().to_string_lossy();
     let environment = [("XEBEC_REAL_CONTAINERD", containerd.as_str()), ("PATH", &path)];
     let pods = cargo::filtered_test_step(&format!("pods on {name}"), &tests::POD_TEST_ARGS, &environment);
-    tests::combine_results([pods, run_scenarios(&name, xebec, ("PATH", &path))])
+    Report::combine([pods, run_scenarios(&name, xebec, ("PATH", &path))])
 }
 
 /// Runs [`SCENARIOS`] if a binary is given. Its agents inherit `variable`, which selects the runtime.
-fn run_scenarios(runtime: &str, xebec: Option<&Path>, variable: (&str, &str)) -> Result<usize> {
-    let Some(xebec) = xebec else { return Ok(0) };
+fn run_scenarios(runtime: &str, xebec: Option<&Path>, variable: (&str, &str)) -> Result<Report> {
+    let Some(xebec) = xebec else { return Ok(Report::default()) };
     let arguments = [tests::SCENARIO_ARGS.as_slice(), &["--"], &SCENARIOS].concat();
     let xebec = xebec.to_string_lossy();
     let name = format!("scenarios on {runtime}");
-    let passed = cargo::concurrent_test_step(&name, &arguments, &[(BINARY_VARIABLE, &xebec), variable])?;
+    let report = cargo::concurrent_test_step(&name, &arguments, &[(BINARY_VARIABLE, &xebec), variable])?;
+    let passed = report.passed;
     ensure!(passed >= SCENARIOS.len(), "{name} failed: only {passed} scenarios match {}", SCENARIOS.join(", "));
-    Ok(passed)
+    Ok(report)
 }

@@ -6,29 +6,43 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use xebec_integration_tests::artifacts::{in_ci, workspace};
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, Clients, KUBECTL, OLD_KUBECTL};
 use xebec_integration_tests::command;
+use xebec_integration_tests::machine::Need;
 
 /// A package name and its purpose.
 type Package = (&'static str, &'static str);
 
-const PACKAGES: [Package; 16] = [
+/// Needed to build and run a cluster with workers.
+const NODE_PACKAGES: [Package; 8] = [
     ("build-essential", "links Rust binaries and compiles the C code of the cryptography library"),
     ("busybox-static", "provides the image of test client pods"),
     ("ca-certificates", "verifies TLS when fetching crates"),
     ("containerd", "runs containers"),
-    ("containernetworking-plugins", "provides CNI plugins for pod networking"),
-    ("curl", "downloads for install.sh, and sends requests to web servers in pods"),
-    ("e2fsprogs", "creates the file systems for power loss tests"),
-    ("faketime", "simulates clock jumps"),
     ("iproute2", "creates test hosts as network namespaces"),
-    ("iptables", "loads the host firewalls that pod traffic must pass"),
     ("nftables", "routes Service traffic to pods"),
-    ("openssl", "creates the certificate signing requests submitted with kubectl, and tests the proxy's TLS"),
-    ("python3-venv", "isolates the Python client from the system's Python"),
     ("runc", "starts containers"),
-    ("systemd", "runs services as in production"),
     ("util-linux", "enters namespaces"),
+];
+
+/// Needed by tests that any user can run.
+const TEST_PACKAGES: [Package; 3] = [
+    ("curl", "downloads for install.sh, and sends requests to web servers in pods"),
+    ("faketime", "simulates clock jumps"),
+    ("openssl", "creates the certificate signing requests submitted with kubectl, and tests the proxy's TLS"),
+];
+
+/// Needed by tests that create hosts and disks.
+const HOST_PACKAGES: [Package; 3] = [
+    ("containernetworking-plugins", "provides CNI plugins for pod networking"),
+    ("e2fsprogs", "creates the file systems for power loss tests"),
+    ("iptables", "loads the host firewalls that pod traffic must pass"),
+];
+
+/// Needed by `cargo xtask test --remaining`.
+const REMAINING_PACKAGES: [Package; 2] = [
+    ("python3-venv", "isolates the Python client from the system's Python"),
+    ("systemd", "runs services as in production"),
 ];
 
 /// Tools that the Kubernetes e2e tests run in their pods.
@@ -62,18 +76,54 @@ pub(crate) const NGINX: [Package; 1] =
 
 /// Installs the missing packages that a cluster needs.
 pub(crate) fn run(yes: bool) -> Result<()> {
-    install(&PACKAGES, yes)
+    install(&[NODE_PACKAGES.as_slice(), &TEST_PACKAGES, &HOST_PACKAGES, &REMAINING_PACKAGES].concat(), yes)
 }
 
-/// Installs the packages for a cluster and, in CI, the tools for the e2e tests.
-pub(crate) fn for_tests(yes: bool) -> Result<()> {
-    run(yes)?;
-    unpack_nginx()?;
-    browser(yes)?;
-    if !in_ci() {
-        return Ok(());
+/// Fails unless the machine meets a need.
+pub(crate) fn require(need: Need) -> Result<()> {
+    need.missing().map_or(Ok(()), |missing| bail!("this command cannot run here: this machine lacks {missing}"))
+}
+
+/// Installs what a node needs, unless none could run anyway. Returns what the machine still lacks to run pods.
+pub(crate) fn for_pods(yes: bool) -> Result<Option<&'static str>> {
+    if Need::Mounts.is_met() {
+        optional(install(&NODE_PACKAGES, yes))?;
     }
-    install(&E2E_TOOLS, yes)
+    Ok(Need::Pods.missing())
+}
+
+/// Installs what it can. Tests that lack the rest are skipped.
+pub(crate) fn for_tests(yes: bool, with_remaining: bool) -> Result<()> {
+    let mut packages = TEST_PACKAGES.to_vec();
+    if Need::Mounts.is_met() {
+        packages.extend(NODE_PACKAGES.into_iter().chain(HOST_PACKAGES));
+    }
+    if with_remaining {
+        packages.extend(REMAINING_PACKAGES);
+        optional(browser(yes))?;
+    }
+    optional(install(&packages, yes))?;
+    optional(unpack_nginx())?;
+    // Unit tests only look for these.
+    for client in [KUBECTL, OLD_KUBECTL] {
+        optional(clients::ensure(client).map(drop).map_err(anyhow::Error::from))?;
+    }
+    if let Some(missing) = Need::Pods.missing() {
+        ensure!(!in_ci(), "with CI=true no scenario may be skipped, but this machine lacks {missing}");
+        eprintln!("Tests that run pods will be skipped: this machine lacks {missing}.");
+    }
+    Ok(())
+}
+
+/// Turns a failed installation into a warning, except in CI.
+fn optional(installed: Result<()>) -> Result<()> {
+    match installed {
+        Err(error) if !in_ci() => {
+            eprintln!("warning: {error:#}");
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// Installs Chromium for the web console's tests, unless the machine has it from another source.
@@ -94,18 +144,21 @@ fn unpack_nginx() -> Result<()> {
     let script = r#"cd "$0" && rm -f nginx_*.deb && apt-get download nginx && dpkg-deb --extract nginx_*.deb ."#;
     let unpack = || command::run("sh", &["-c", script, &directory.display().to_string()]);
     // The package lists may be missing or outdated.
-    unpack().or_else(|_| apt(&["update", "--quiet"]).and_then(|()| unpack())).context("download nginx")?;
+    unpack()
+        .or_else(|error| apt(&["update", "--quiet"]).or(Err(error)).and_then(|()| unpack()))
+        .context("download nginx")?;
     Ok(())
 }
 
 /// Installs the packages for a cluster and for all steps of the release check.
 pub(crate) fn for_release_check(yes: bool) -> Result<()> {
     browser(yes)?;
-    install(&[PACKAGES.as_slice(), &E2E_TOOLS, &EARLIER_RELEASE_PACKAGES, &CRUN, &VM_PACKAGES].concat(), yes)
+    run(yes)?;
+    install(&[E2E_TOOLS.as_slice(), &EARLIER_RELEASE_PACKAGES, &CRUN, &VM_PACKAGES].concat(), yes)
 }
 
 /// Builds the clients used by the scenarios from the language registries: kubectl, helm and binaries based on client
-/// libraries. CI skips the intermediate kubectl version and kube-rs.
+/// libraries. In CI, the intermediate kubectl and kube-rs are left to their scenarios.
 pub(crate) fn clients() -> Result<()> {
     eprintln!("── building the scenario clients into target/clients");
     let started = Instant::now();
@@ -134,12 +187,16 @@ pub(crate) fn install(packages: &[Package], yes: bool) -> Result<()> {
     if !nix::unistd::geteuid().is_root() {
         bail!("installing needs root: sudo {manual_command}");
     }
-    ensure!(yes || in_ci() || confirm()?, "nothing was installed; to install manually, run: {manual_command}");
+    ensure!(yes || in_ci() || confirm()?, "nothing was installed; pass --yes, or run: {manual_command}");
     apt(&["update", "--quiet"])?;
-    apt(&[&["install", "--yes", "--quiet", "--no-install-recommends"], names.as_slice()].concat())
+    apt(&[&["install", "--yes", "--quiet", "--no-remove", "--no-install-recommends"], names.as_slice()].concat())
 }
 
 fn is_installed(package: &str) -> bool {
+    // Docker's package has these programs, and conflicts with Debian's.
+    if ["containerd", "runc"].contains(&package) && command::is_installed(package) {
+        return true;
+    }
     let query = command::run("dpkg-query", &["--show", "--showformat=${db:Status-Status}", package]);
     query.is_ok_and(|status| status == "installed")
 }

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 
 use crate::cargo;
+use crate::cargo::Report;
 
 /// These tests use a separate target directory, because only they are built with `tokio_unstable`, which turmoil needs
 /// to seed the scheduler.
@@ -43,7 +44,7 @@ pub(crate) fn build_when_idle() -> Result<()> {
     cargo::step_with_env("build simulation", &[&["test", "--no-run"], &TESTS[1..]].concat(), &[SEEDED_TOKIO])
 }
 
-/// Runs all tests of the simulation, and returns how many passed.
-pub(crate) fn tests() -> Result<usize> {
+/// Runs all tests of the simulation.
+pub(crate) fn tests() -> Result<Report> {
     cargo::concurrent_test_step("simulation", &TESTS, &[SEEDED_TOKIO])
 }

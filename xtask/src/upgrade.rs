@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Args, ValueEnum};
 use xebec_integration_tests::artifacts;
 use xebec_integration_tests::binaries::releases;
 use xebec_integration_tests::binaries::releases::Release;
+use xebec_integration_tests::machine::Need;
 use xebec_integration_tests::upgrade::{self, UpgradeOrder, UpgradePlan};
 
 use crate::setup;
@@ -47,7 +48,7 @@ enum UpgradeFirst {
 /// Builds both versions, upgrades a cluster under load, and reports what clients observed. A violated guarantee is an
 /// error.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
+    setup::require(Need::Mounts)?;
     setup::run(options.yes)?;
     setup::install(&setup::EARLIER_RELEASE_PACKAGES, options.yes)?;
     let progress = Progress::start();

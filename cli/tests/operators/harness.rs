@@ -18,6 +18,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Masters {
     home: TempDir,
     running: BTreeMap<String, Child>,
+    /// Variables for masters and commands.
+    pub(crate) environment: Vec<(&'static str, String)>,
 }
 
 /// The result of a command.
@@ -44,7 +46,11 @@ pub(crate) fn cells(table: &str) -> Vec<Vec<String>> {
 impl Masters {
     /// Creates a harness with no masters.
     pub(crate) fn empty() -> Masters {
-        Masters { home: tempfile::tempdir().expect("create a temporary directory"), running: BTreeMap::new() }
+        Masters {
+            home: tempfile::tempdir().expect("create a temporary directory"),
+            running: BTreeMap::new(),
+            environment: Vec::new(),
+        }
     }
 
     /// Starts a cluster of three masters: m1, m2 and m3.
@@ -123,9 +129,21 @@ impl Masters {
         self.spawn(name, flags, self.outputs(name));
     }
 
-    fn spawn(&mut self, name: &str, arguments: &[&str], [output, errors]: [Stdio; 2]) {
+    /// Starts `xebec dev` with an empty PATH, so that it cannot run pods on any machine.
+    pub(crate) fn start_dev(&mut self, name: &str, flags: &[&str]) {
+        let mut command = xebec_command(self.home.path());
+        command.env("PATH", "/nonexistent").arg("dev").args(flags);
+        self.spawn_command(name, command, self.outputs(name));
+    }
+
+    fn spawn(&mut self, name: &str, arguments: &[&str], outputs: [Stdio; 2]) {
         let mut command = xebec_command(self.home.path());
         command.arg("server").arg("--data-dir").arg(self.dir(name)).args(arguments);
+        self.spawn_command(name, command, outputs);
+    }
+
+    fn spawn_command(&mut self, name: &str, mut command: Command, [output, errors]: [Stdio; 2]) {
+        command.envs(self.environment.clone());
         let child = command.stdout(output).stderr(errors).spawn().expect("the binary starts");
         let before = self.running.insert(name.to_owned(), child);
         assert!(before.is_none(), "{name} is already running");
@@ -171,7 +189,7 @@ impl Masters {
     /// Like `try_run`, as the user of another kubeconfig.
     pub(crate) fn try_run_as(&self, kubeconfig: &Path, args: &[&str]) -> CommandResult {
         let mut command = xebec_command(self.home.path());
-        command.env("HOME", "/dev/null").args(args);
+        command.env("HOME", "/dev/null").envs(self.environment.clone()).args(args);
         command.arg("--kubeconfig").arg(kubeconfig);
         let result = command.output().expect("the binary starts");
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("the output is UTF-8");

@@ -12,5 +12,6 @@ mod history;
 mod installed;
 mod kubectl_parity;
 mod plan_and_up;
+mod released;
 mod sign_in;
 mod users;

@@ -3,16 +3,13 @@
 use std::path::Path;
 
 use anyhow::Result;
-use xebec_integration_tests::clients::Clients;
-use xebec_integration_tests::console::{ConsoleTools, REQUIREMENT};
-use xebec_test_support::skip;
+use xebec_integration_tests::clients::{self, KUBECTL};
+use xebec_integration_tests::console::ConsoleTools;
 
 #[test]
+#[ignore = "run by `cargo xtask test --remaining`; needs Node.js and Chromium"]
 fn people_sign_in_with_a_real_provider() -> Result<()> {
-    let Some(tools) = ConsoleTools::find()? else {
-        skip::because(REQUIREMENT);
-        return Ok(());
-    };
-    let env = [("KUBECTL", Clients::kubectl()?.display().to_string())];
+    let tools = ConsoleTools::with_browser()?;
+    let env = [("KUBECTL", clients::ensure(KUBECTL)?.display().to_string())];
     tools.test("sign-in", Path::new(env!("CARGO_BIN_EXE_xebec")), Path::new("/dev/null"), &env)
 }

@@ -33,7 +33,11 @@ fn hierarchies() -> Result<Vec<PathBuf>> {
 }
 
 fn subdirs(parent: &Path) -> Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(parent).with_context(|| format!("list {}", parent.display()))?;
+    let entries = match std::fs::read_dir(parent) {
+        // Another cluster has just removed its cgroup.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.with_context(|| format!("list {}", parent.display()))?,
+    };
     let subdirs = entries.filter_map(Result::ok).filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     Ok(subdirs.map(|entry| entry.path()).collect())
 }

@@ -28,9 +28,18 @@ pub struct ClientIdentity {
 impl ClientIdentity {
     /// Creates the ServiceAccount, its token and its namespace.
     pub fn new(cluster: &Cluster, clients: &Clients, name: &str) -> Result<ClientIdentity> {
+        ClientIdentity::with_kubectl(cluster, &clients.binary("kubectl"), name)
+    }
+
+    /// Like [`ClientIdentity::new`], without the compiled clients.
+    pub fn create(cluster: &Cluster, name: &str) -> Result<ClientIdentity> {
+        ClientIdentity::with_kubectl(cluster, &super::ensure(super::KUBECTL)?, name)
+    }
+
+    fn with_kubectl(cluster: &Cluster, kubectl: &Path, name: &str) -> Result<ClientIdentity> {
         let home = cluster.plan.directory().join("clients").join(name);
         std::fs::create_dir_all(&home).with_context(|| format!("create {}", home.display()))?;
-        let admin = Client::new(&clients.binary("kubectl"), &cluster.kubeconfig()).with_env("HOME", path_str(&home)?);
+        let admin = Client::new(kubectl, &cluster.kubeconfig()).with_env("HOME", path_str(&home)?);
         admin.run_with_input(&["apply", "-f", "-"], &account_manifest(name))?;
         let token = admin.run(&["create", "token", name, "-n", NAMESPACE, "--duration=1h"])?;
         let ca = rest::identity(&cluster.kubeconfig())?.ca;

@@ -1,9 +1,8 @@
 //! Third-party clients, packaged or built from source at pinned versions: three releases of kubectl, helm, and one
 //! test client each for client-go, kube-rs and the Python client.
 //!
-//! The sources and pins are in `integration-tests/clients/`, and build output goes to `target/clients/`. An up-to-date
-//! build takes only seconds, so every test that needs the clients builds them, and none is skipped because a client is
-//! not installed.
+//! The sources and pins are in `integration-tests/clients/`, and build output goes to `target/clients/`. [`ensure`]
+//! compiles nothing, and serves every test that does not depend on an exact version.
 
 pub(crate) mod go;
 mod identity;
@@ -19,7 +18,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 pub use identity::ClientIdentity;
+pub use packaged::ensure;
+pub use python::ensure_python;
 pub use requests::Requests;
+pub use xebec_test_support::clients::{ClientProgram, HELM_3, HELM_4, KUBECTL, OLD_KUBECTL};
 
 use crate::artifacts::{in_ci, workspace};
 pub use crate::compat::deprecated_clients_aliases::*;
@@ -73,7 +75,7 @@ impl Clients {
         Ok(self.binary("kube-rs"))
     }
 
-    /// Builds a kubectl between the oldest and the newest release and returns its name. CI skips it.
+    /// Builds a kubectl between the oldest and the newest release and returns its name.
     pub fn intermediate_kubectl(&self) -> Result<&'static str> {
         let (name, _) = go::KUBECTL_1_31;
         go::build_older_kubectl(go::KUBECTL_1_31, &self.dir.join("bin")).with_context(|| name.to_owned())?;

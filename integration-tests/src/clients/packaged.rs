@@ -1,13 +1,26 @@
-//! Takes kubectl and helm from conda-forge, if it has the minor version that the Go modules pin.
+//! Takes kubectl and helm from conda-forge.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
+use super::ClientProgram;
 use crate::conda;
+use crate::skip::Missing;
 
 const HELM: &str = "kubernetes-helm=3.20";
+
+/// Returns the path of a client, and installs its package if necessary.
+pub fn ensure(client: ClientProgram) -> Result<PathBuf, Missing> {
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let _guard = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
+    if client.find().is_none() {
+        conda::install(client.package(), &client.prefix());
+    }
+    client.find().ok_or_else(|| Missing::new(client.missing()))
+}
 
 /// Installs helm as `destination`. Returns false if it must be compiled.
 pub(super) fn helm(destination: &Path) -> Result<bool> {

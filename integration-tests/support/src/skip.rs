@@ -2,9 +2,12 @@
 //!
 //! In CI that is a failure unless `integration-tests/allowed-skips.txt` names both the test and what the machine lacks.
 
+use std::fmt;
 use std::io::Write;
 
 use anyhow::{Context, Result, ensure};
+
+use crate::machine::Need;
 
 /// Compiled in, so that a test binary also works outside the repository.
 const ALLOWED: &str = include_str!("../../allowed-skips.txt");
@@ -21,6 +24,43 @@ pub fn because(missing: &str) {
     if let Err(error) = named(std::thread::current().name().unwrap_or("(unnamed thread)"), missing) {
         panic!("{error:#}");
     }
+}
+
+/// Returns whether the current test must be skipped, and if so reports it like [`because`].
+#[must_use]
+#[track_caller]
+pub fn unless(need: Need) -> bool {
+    let Some(missing) = need.missing() else { return false };
+    because(missing);
+    true
+}
+
+/// The error of a test that cannot go on because the machine lacks something. Its harness reports a skip.
+#[derive(Debug)]
+pub struct Missing(String);
+
+impl Missing {
+    pub fn new(missing: impl Into<String>) -> Missing {
+        Missing(missing.into())
+    }
+
+    pub fn what(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "this machine lacks {}", self.0)
+    }
+}
+
+impl std::error::Error for Missing {}
+
+/// Finds a report of [`named`] in a line of output, and returns the test and what is missing.
+pub fn parse(line: &str) -> Option<(&str, &str)> {
+    // The harness may have begun the line.
+    line.split_once("skipped: ")?.1.split_once(": this machine lacks ")
 }
 
 /// Like [`because`], for a test without a thread of its name. It returns the failure, so that a custom harness can clean up.
@@ -110,7 +150,7 @@ mod tests {
         let sources = sources();
         for (name, missing) in entries(ALLOWED) {
             let last = last_segment(name);
-            let forms = [format!("fn {last}("), format!("mod {last};"), format!("name: \"{name}\"")];
+            let forms = [format!("fn {last}("), format!("mod {last};"), format!(", \"{name}\", ")];
             assert!(forms.iter().any(|form| sources.contains(form)), "no test, module or scenario is named {name}");
             assert!(!missing.is_empty(), "the entry {name} does not state what the machine lacks");
         }

@@ -104,6 +104,7 @@ mod tests {
     use nix::sched::{CloneFlags, unshare};
     use xebec_node_plan::network::addresses::{Addresses, NodeV6, RangesV6};
     use xebec_node_plan::network::dns::{LISTEN, LISTEN_V6};
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
@@ -118,8 +119,7 @@ mod tests {
     /// Runs in a separate network namespace.
     #[test]
     fn uninstall_removes_only_the_agents_network() {
-        if !nix::unistd::geteuid().is_root() {
-            skip::because("root");
+        if skip::unless(Need::Networks) {
             return;
         }
         if !sysctl::has_ipv6() {

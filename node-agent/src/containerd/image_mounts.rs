@@ -80,14 +80,14 @@ fn mount_overlay(layers: &[PathBuf], mount_point: &Path, users: Option<&PodUserN
 #[cfg(test)]
 mod tests {
     use nix::sched::{CloneFlags, unshare};
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
 
     #[test]
     fn layers_are_merged_read_only() {
-        if !nix::unistd::geteuid().is_root() {
-            skip::because("root");
+        if skip::unless(Need::Mounts) {
             return;
         }
         // The default temporary directory may be on overlayfs, which can be stacked only two deep.

@@ -36,6 +36,7 @@ mod tests {
 
     use nix::mount::{MsFlags, mount};
     use nix::sched::{CloneFlags, unshare};
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
@@ -44,8 +45,11 @@ mod tests {
 
     #[test]
     fn idmapped_mount_shifts_owners_without_changing_the_source() {
-        if !nix::unistd::geteuid().is_root() || !has_user_namespaces() {
-            skip::because("root or user namespaces");
+        if skip::unless(Need::Mounts) {
+            return;
+        }
+        if !has_user_namespaces() {
+            skip::because("user namespaces");
             return;
         }
         let node = tempfile::tempdir_in("/dev/shm").unwrap();

@@ -129,6 +129,7 @@ mod tests {
     use k8s_openapi::api::core::v1::Pod;
     use nix::sched::{CloneFlags, unshare};
     use serde_json::json;
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::super::LogStore;
@@ -189,8 +190,7 @@ mod tests {
 
     #[test]
     fn logs_are_mounted_once_and_read_only() {
-        if !nix::unistd::geteuid().is_root() {
-            skip::because("root");
+        if skip::unless(Need::Mounts) {
             return;
         }
         std::thread::spawn(mount_and_unmount).join().unwrap();

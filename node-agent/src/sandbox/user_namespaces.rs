@@ -121,6 +121,7 @@ mod tests {
     use nix::mount::{MsFlags, mount};
     use nix::sched::unshare;
     use xebec_node_plan::sandbox::sysctls::Sysctl;
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::super::{PodNamespaces, pin, unpin};
@@ -129,8 +130,11 @@ mod tests {
 
     #[test]
     fn existing_pods_never_share_a_uid_range() {
-        if !nix::unistd::geteuid().is_root() || !has_user_namespaces() {
-            skip::because("root or user namespaces");
+        if skip::unless(Need::Mounts) {
+            return;
+        }
+        if !has_user_namespaces() {
+            skip::because("user namespaces");
             return;
         }
         let pods = tempfile::tempdir().unwrap();

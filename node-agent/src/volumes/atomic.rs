@@ -188,6 +188,7 @@ fn write_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -
 mod tests {
     use std::os::unix::fs::{MetadataExt as _, symlink};
 
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
@@ -279,12 +280,7 @@ mod tests {
     #[test]
     fn files_are_owned_by_the_group() {
         let volume = tempfile::tempdir().unwrap();
-        let group = if nix::unistd::geteuid().is_root() {
-            4711
-        } else {
-            skip::because("root");
-            nix::unistd::getegid().as_raw()
-        };
+        let group = if skip::unless(Need::Chown) { nix::unistd::getegid().as_raw() } else { 4711 };
         write(volume.path(), &files(&[("a", "1")]), None, &BTreeSet::new()).unwrap();
         write(volume.path(), &files(&[("a", "1")]), Some(group), &BTreeSet::new()).unwrap();
         assert_eq!(std::fs::metadata(volume.path().join("a")).unwrap().gid(), group);
@@ -293,12 +289,7 @@ mod tests {
     #[test]
     fn file_is_owned_by_its_configured_user() {
         let volume = tempfile::tempdir().unwrap();
-        let user = if nix::unistd::geteuid().is_root() {
-            4711
-        } else {
-            skip::because("root");
-            nix::unistd::geteuid().as_raw()
-        };
+        let user = if skip::unless(Need::Chown) { nix::unistd::geteuid().as_raw() } else { 4711 };
         let mut files = files(&[("a", "1"), ("b", "1")]);
         write(volume.path(), &files, None, &BTreeSet::new()).unwrap();
         files.get_mut("a").unwrap().owner = Some(user);

@@ -191,14 +191,14 @@ pub(super) fn volume_path(directory: &Path, volume: &Volume) -> PathBuf {
 #[cfg(test)]
 pub(super) mod tests {
     use nix::sched::{CloneFlags, unshare};
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
 
     /// Runs `work` in a new mount namespace.
     pub(crate) fn in_mount_namespace(work: fn(&Path)) {
-        if !nix::unistd::geteuid().is_root() {
-            skip::because("root");
+        if skip::unless(Need::Mounts) {
             return;
         }
         let directory = tempfile::tempdir().unwrap();

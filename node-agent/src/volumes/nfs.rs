@@ -140,6 +140,7 @@ async fn run(executable: Executable, arguments: &[OsString], timeout: Duration) 
 mod tests {
     use nix::mount::{MsFlags, mount};
     use nix::sched::{CloneFlags, unshare};
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::super::mounts::{detach_below, mount_tmpfs};
@@ -173,8 +174,7 @@ mod tests {
 
     #[test]
     fn unmount_preserves_the_data_on_the_server() {
-        if !nix::unistd::geteuid().is_root() {
-            skip::because("root");
+        if skip::unless(Need::Mounts) {
             return;
         }
         let node = tempfile::tempdir().unwrap();

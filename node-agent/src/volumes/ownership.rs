@@ -48,6 +48,7 @@ fn set_group_and_mode(path: &Path, current_group: u32, current_mode: u32, (group
 mod tests {
     use std::os::unix::fs::{MetadataExt as _, symlink};
 
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
@@ -68,12 +69,7 @@ mod tests {
         }
         symlink(&secret, volume.join("deep/link")).unwrap();
         let untouched = group_and_mode(&secret);
-        let group = if nix::unistd::geteuid().is_root() {
-            4711
-        } else {
-            skip::because("root");
-            nix::unistd::getegid().as_raw()
-        };
+        let group = if skip::unless(Need::Chown) { nix::unistd::getegid().as_raw() } else { 4711 };
         set_group(&volume, group, false).unwrap();
         assert_eq!(group_and_mode(&volume.join("deep/er/file")), (group, 0o660));
         assert_eq!(group_and_mode(&volume.join("deep/er")), (group, 0o2775));

@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use xebec_test_support::machine::Need;
+use xebec_test_support::skip;
+
 use super::cluster::{ALL, Cluster, ClusterOptions, until};
 use super::ledger::Ledger;
 use super::load::under_load;
@@ -11,6 +14,9 @@ use super::scheduling;
 
 #[test]
 fn clock_jumps_do_not_affect_lease_expiry() {
+    if skip::unless(Need::Program("faketime")) {
+        return;
+    }
     let _turn = scheduling::shared();
     let temp_dir = tempfile::tempdir().expect("create a temporary directory");
     let clocks = [0, 1, 2].map(|at: usize| temp_dir.path().join(format!("clock-{at}")));

@@ -6,6 +6,8 @@ use std::io::Write;
 use std::path::Path;
 
 use nix::sys::statvfs::statvfs;
+use xebec_test_support::machine::Need;
+use xebec_test_support::skip;
 
 use super::cluster::{ALL, Cluster, ClusterOptions, until};
 use super::ledger::Ledger;
@@ -17,6 +19,9 @@ const MIB: u64 = 1 << 20;
 
 #[test]
 fn a_full_disk_raises_an_alarm_and_loses_nothing() {
+    if skip::unless(Need::Mounts) {
+        return;
+    }
     let _turn = scheduling::shared();
     let temp_dir = tempfile::tempdir().expect("create a temporary directory");
     let volumes = ["a", "b", "c"].map(|name| Volume::tmpfs(temp_dir.path(), name, 48 * MIB));

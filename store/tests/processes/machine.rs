@@ -11,7 +11,7 @@ pub(crate) fn run(binary: &str, arguments: &[&str]) {
     let output = Command::new(binary).args(arguments).output();
     let output = output.unwrap_or_else(|error| panic!("this test needs {binary} (`cargo xtask setup`): {error}"));
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{binary} {arguments:?}: {stderr} (this test needs root)");
+    assert!(output.status.success(), "{binary} {arguments:?}: {stderr}");
 }
 
 fn path_str(path: &Path) -> &str {

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use xebec_test_support::machine::Need;
+use xebec_test_support::skip;
+
 use super::cluster::{Cluster, ClusterOptions};
 use super::ledger::Ledger;
 use super::load::under_load;
@@ -17,6 +20,9 @@ const LOSS_CASES: [(u32, u64, Duration); 2] = [(5, 1, Duration::from_secs(2)), (
 
 #[test]
 fn packet_loss_loses_no_write_and_rarely_changes_the_leader() {
+    if skip::unless(Need::Networks) {
+        return;
+    }
     let _turn = scheduling::exclusive();
     let hosts = Hosts::new();
     let options = ClusterOptions { namespaces: Some(hosts.namespaces()), ..ClusterOptions::default() };

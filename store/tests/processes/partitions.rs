@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use xebec_test_support::machine::Need;
+use xebec_test_support::skip;
+
 use super::cluster::{ALL, Cluster, ClusterOptions};
 use super::ledger::Ledger;
 use super::load::under_load;
@@ -15,6 +18,9 @@ const PARTITION_DURATION: Duration = Duration::from_millis(2500);
 
 #[test]
 fn one_way_partitions_stop_writes_for_at_most_two_seconds() {
+    if skip::unless(Need::Networks) {
+        return;
+    }
     let _turn = scheduling::exclusive();
     let hosts = Hosts::new();
     let options = ClusterOptions { namespaces: Some(hosts.namespaces()), ..ClusterOptions::default() };
@@ -51,6 +57,9 @@ fn one_way_partitions_stop_writes_for_at_most_two_seconds() {
 /// it does not depose the leader when it reconnects.
 #[test]
 fn isolated_member_does_not_increase_its_term() {
+    if skip::unless(Need::Networks) {
+        return;
+    }
     let _turn = scheduling::exclusive();
     let hosts = Hosts::new();
     let options = ClusterOptions { namespaces: Some(hosts.namespaces()), ..ClusterOptions::default() };

@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use xebec_test_support::machine::Need;
+use xebec_test_support::skip;
+
 use super::cluster::{ALL, Cluster, ClusterOptions};
 use super::ledger::Ledger;
 use super::load::under_load;
@@ -15,6 +18,9 @@ const EXIT_GRACE_PERIOD: Duration = Duration::from_millis(300);
 
 #[test]
 fn power_cuts_lose_nothing_acknowledged() {
+    if skip::unless(Need::LoopDevices) {
+        return;
+    }
     let _turn = scheduling::shared();
     let temp_dir = tempfile::tempdir().expect("create a temporary directory");
     let volumes = ["a", "b", "c"].map(|name| Volume::ext4(temp_dir.path(), name, 128 << 20));

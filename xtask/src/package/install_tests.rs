@@ -11,6 +11,8 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use xebec_integration_tests::artifacts::workspace;
+use xebec_integration_tests::machine::Need;
+use xebec_integration_tests::skip;
 
 use super::contents::ReleaseFile;
 use super::platform::Platform;
@@ -190,6 +192,9 @@ fn machine_without_apt_selects_the_archive() {
 
 #[test]
 fn wget_is_used_without_curl() {
+    if skip::unless(Need::Program("busybox")) {
+        return;
+    }
     let sandbox = Sandbox::new("wget", release(0));
     fs::remove_file(sandbox.root.join("path/curl")).unwrap();
     symlink(find_tool("busybox"), sandbox.root.join("path/wget")).unwrap();

@@ -16,6 +16,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use xebec_integration_tests::artifacts::{without_cargo_env, workspace};
 use xebec_integration_tests::command;
+use xebec_integration_tests::machine::Need;
 
 use crate::checksum::sha256;
 use crate::up::progress::Progress;
@@ -41,7 +42,7 @@ pub(crate) struct Options {
 
 /// Runs the pending steps and prints the table. It succeeds only if the selected steps have passed.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "network namespaces and containers need root");
+    setup::require(Need::Mounts)?;
     let steps = steps::all(&steps::releases()?);
     let selected = steps::select(&steps, &options.only)?;
     // Install everything now: the steps write to log files, where a prompt would go unseen.

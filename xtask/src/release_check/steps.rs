@@ -74,6 +74,7 @@ pub(super) fn all(releases: &[String]) -> Vec<CheckStep> {
     let step = |name: &str, action| CheckStep { name: name.to_owned(), action };
     let mut steps = vec![
         step("exports", Action::OnSource("exports")),
+        step("tests", Action::OnSource("test --all --yes")),
         step("firewalls", Action::OnSource("firewalls --yes")),
         step("tokens", Action::OnSource("tokens")),
         step("store", Action::Store),

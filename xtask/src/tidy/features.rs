@@ -23,7 +23,7 @@ pub(super) fn check(tree: &SourceTree) -> Result<Vec<Finding>> {
 fn resolve(tree: &SourceTree, selection: &str) -> Result<String> {
     let manifest = format!("--manifest-path={}", tree.root.join("Cargo.toml").display());
     let format = "--format={p} with [{f}]";
-    // Without the CLI's default feature, which `cargo xtask up` must be able to disable.
+    // Without the CLI's default feature, which a trial build must be able to disable.
     command::run(
         "cargo",
         &["tree", &manifest, selection, "--no-default-features", "--color=never", "--prefix=none", format],

@@ -1,6 +1,8 @@
 //! `up` and `down`: a complete demo cluster on one machine.
 
+mod child;
 mod console;
+mod masters_only;
 pub(crate) mod progress;
 pub(crate) mod signals;
 mod tour;
@@ -14,7 +16,10 @@ use signals::Signals;
 use xebec_integration_tests::artifacts::{self, Profile, workspace};
 use xebec_integration_tests::cluster::{Cluster, START_TIMEOUT};
 use xebec_integration_tests::hosts::{self, ClusterPlan};
+use xebec_integration_tests::machine::Need;
 use xebec_integration_tests::{cleanup, plans, shop, wait};
+
+use crate::setup;
 
 /// Timeout for six small pods whose images are already present. Generous, to allow for a busy machine.
 const SHOP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -25,14 +30,13 @@ const CHECK_REQUESTS: usize = 24;
 
 /// Builds and starts the cluster, deploys the shop, prints example commands, and runs until Ctrl-C. With `once`, it
 /// stops immediately.
-pub(crate) fn run(profile: Profile, once: bool) -> Result<()> {
-    ensure!(
-        nix::unistd::geteuid().is_root(),
-        "network namespaces and containers need root: sudo --preserve-env=PATH,HOME cargo xtask up"
-    );
+pub(crate) fn run(profile: Profile, yes: bool, once: bool) -> Result<()> {
+    if let Some(missing) = setup::for_pods(yes)? {
+        return masters_only::run(profile, missing, once);
+    }
     let progress = Progress::start();
     progress.step("building");
-    let artifacts = artifacts::build_for_trial(profile)?;
+    let artifacts = artifacts::build(profile)?;
     let signals = Signals::catch()?;
     let plan = plans::up();
     progress.step("creating hosts: network namespaces on a bridge");
@@ -45,8 +49,14 @@ pub(crate) fn run(profile: Profile, once: bool) -> Result<()> {
 
 /// Removes everything left behind by a killed run of any plan.
 pub(crate) fn down() -> Result<()> {
-    ensure!(nix::unistd::geteuid().is_root(), "removing namespaces and containers needs root");
-    for plan in plans::all() {
+    masters_only::down()?;
+    let missing = Need::Networks.missing();
+    for plan in plans::all().into_iter().chain(plans::scenarios().split_off(1)) {
+        if let Some(missing) = missing {
+            let directory = plan.directory();
+            ensure!(!directory.exists(), "cannot remove {}: this machine lacks {missing}", directory.display());
+            continue;
+        }
         cleanup::ensure_not_in_use(&plan)?;
         cleanup::remove_everything(&plan)?;
     }
@@ -89,7 +99,7 @@ fn check_shop(cluster: &Cluster) -> Result<()> {
 
 fn run_until_interrupted(cluster: &Cluster, progress: &Progress, signals: &Signals, once: bool) -> Result<()> {
     progress.step("the shop is ready");
-    let console = console::Console::start(cluster)?;
+    let console = console::Console::start(cluster.binary(), &cluster.kubeconfig())?;
     eprintln!("{}", tour::text(cluster, console.link.trim())?);
     if !once {
         signals.wait();

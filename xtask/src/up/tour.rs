@@ -1,7 +1,10 @@
 //! Example commands to try next, with this cluster's addresses.
 
+use std::path::Path;
+
 use anyhow::Result;
 use xebec_integration_tests::artifacts::workspace;
+use xebec_integration_tests::cli::Client;
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::{command, shop};
 
@@ -48,5 +51,32 @@ Ctrl-C stops everything.",
         autoscaler = workspace().join("examples/shop/autoscaler.yaml").display(),
         service = shop::cluster_address(&client)?,
         port = shop::NODE_PORT,
+    ))
+}
+
+/// Like [`text`], for a machine that lacks something to run pods.
+pub(super) fn without_workers(client: &Client, xebec: &Path, missing: &str, console: &str) -> Result<String> {
+    Ok(format!(
+        "
+{status}
+Three masters and NO WORKERS, so the shop's pods stay Pending: this machine lacks {missing}.
+For workers, run `cargo xtask up --yes` as root, on a machine or in a privileged container.
+In another terminal:
+
+  export KUBECONFIG={kubeconfig}
+  alias xebec={xebec}
+  xebec cluster status
+  xebec get deployments,pods -n shop
+  xebec why deployment/till -n shop
+  xebec scale deployment/till -n shop --replicas=12; xebec history -n shop
+
+The web console (the link works once; `xebec console` makes another):
+
+  {console}
+
+Ctrl-C stops the masters and deletes their data.",
+        status = client.run(&["cluster", "status"])?,
+        kubeconfig = client.kubeconfig().display(),
+        xebec = xebec.display(),
     ))
 }

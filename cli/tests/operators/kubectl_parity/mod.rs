@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use regex::Regex;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL};
+use xebec_test_support::skip;
 
 use crate::harness::{CommandResult, Masters};
 
@@ -18,7 +19,10 @@ const VARIABLE: &str = r#"(?m)[0-9a-f-]{36}|[0-9-]{10}T[0-9:]{8}Z|resourceVersio
 fn command_lines_give_the_output_and_exit_code_of_kubectl() {
     let lines: Vec<&str> =
         include_str!("lines.sh").lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-    let kubectl = Clients::kubectl().expect("install kubectl");
+    let kubectl = match clients::ensure(KUBECTL) {
+        Ok(kubectl) => kubectl,
+        Err(missing) => return skip::because(missing.what()),
+    };
     let (expected, actual) = std::thread::scope(|scope| {
         let expected = scope.spawn(|| run_all(&kubectl, &lines));
         let actual = run_all(Path::new(env!("CARGO_BIN_EXE_xebec")), &lines);

@@ -9,11 +9,12 @@ use super::operations::{Operation, Operations};
 const VERBS: [&str; 8] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
 
 /// The key and display name of each client that the scenarios use.
-const CLIENTS: [(&str, &str); 7] = [
+const CLIENTS: [(&str, &str); 8] = [
     ("kubectl-1-28", "kubectl 1.28"),
     ("kubectl-1-31", "kubectl 1.31"),
     ("kubectl", "kubectl 1.35"),
-    ("helm", "helm"),
+    ("helm", "helm 3"),
+    ("helm-4", "helm 4"),
     ("client-go", "client-go"),
     ("kube-rs", "kube-rs"),
     ("python", "Python"),

@@ -2,12 +2,13 @@
 
 use xebec_bench::busy::{Plan, compare};
 use xebec_integration_tests::artifacts::{self, Profile};
+use xebec_integration_tests::machine::Need;
 use xebec_integration_tests::skip;
 
 #[tokio::test]
 async fn cpu_load_benchmark_meets_its_targets() {
-    if !nix::unistd::geteuid().is_root() {
-        return skip::because("root");
+    if skip::unless(Need::Pods) {
+        return;
     }
     let artifacts = artifacts::build(Profile::Dev).unwrap();
     let plan = Plan { processes: vec![1], seconds: 15, pods: 2 };

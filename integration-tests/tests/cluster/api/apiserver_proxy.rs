@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::rest::{self, RestClient};
 use xebec_integration_tests::{shop, wait};
@@ -27,7 +27,7 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     let rest = RestClient::new(cluster.masters[1].api_address(), &identity)?;
     check_service_proxy(&rest, &shop_pods)?;
     check_errors(&rest)?;
-    check_with_kubectl(&Client::new(&Clients::build()?.binary("kubectl"), client.kubeconfig()))
+    check_with_kubectl(&Client::new(&clients::ensure(KUBECTL)?, client.kubeconfig()))
 }
 
 fn fetch(rest: &RestClient, path: &str) -> Result<String> {

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use xebec_integration_tests::cluster::Cluster;
-use xebec_integration_tests::console::{ConsoleTools, REQUIREMENT};
-use xebec_integration_tests::skip;
+use xebec_integration_tests::console::ConsoleTools;
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
-    let Some(tools) = ConsoleTools::find()? else { return skip::named("cli::console", REQUIREMENT) };
+    let tools = ConsoleTools::with_browser()?;
     restart_masters(cluster, Some("0.0.0.0:6480"))?;
     let env = [
         ("FIRST_MASTER_PID", cluster.masters[0].process()?.pid().to_string()),

@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use anyhow::{Context, Result, anyhow, ensure};
 use expect_test::{ExpectFile, expect_file};
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::{mask, rest};
 
@@ -47,7 +47,7 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     let client = cluster.client();
     compare(&transcript(&client, &READS)?, &expect_file!["../testdata/reads.txt"])?;
     compare(&transcript(&client, &ERRORS)?, &expect_file!["../testdata/errors.txt"])?;
-    let kubectl = Client::new(&Clients::build()?.binary("kubectl"), client.kubeconfig());
+    let kubectl = Client::new(&clients::ensure(KUBECTL)?, client.kubeconfig());
     SHARED_READS.iter().try_for_each(|command| expect_same_output(&client, &kubectl, command))?;
     check_kubectl_output(&kubectl)?;
     [&client, &kubectl].into_iter().try_for_each(|binary| check_system_trust_store(cluster, binary))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::artifacts::workspace;
-use xebec_integration_tests::clients::Requests;
+use xebec_integration_tests::clients::{self, KUBECTL, Requests};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::wait;
 
@@ -16,6 +16,8 @@ use xebec_integration_tests::wait;
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
+    // Without kubectl, every client was skipped.
+    clients::ensure(KUBECTL)?;
     let path = workspace().join("docs/compatibility/clients.tsv");
     let text = std::fs::read_to_string(&path).unwrap_or_default();
     let listed = Requests::parse(&text);

@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::{ClientIdentity, Clients};
+use xebec_integration_tests::clients::{self, ClientIdentity, Clients};
 use xebec_integration_tests::cluster::Cluster;
 
 pub(crate) fn client_go(cluster: &mut Cluster) -> Result<()> {
@@ -19,10 +19,9 @@ pub(crate) fn kube_rs(cluster: &mut Cluster) -> Result<()> {
 }
 
 pub(crate) fn python(cluster: &mut Cluster) -> Result<()> {
-    let clients = Clients::build()?;
-    let caller = ClientIdentity::new(cluster, &clients, "python")?;
-    let script = clients.python_scenario();
-    run(&caller.client_for(&clients.python())?, &[&script.display().to_string(), &caller.name])
+    let (python, script) = clients::ensure_python()?;
+    let caller = ClientIdentity::create(cluster, "python")?;
+    run(&caller.client_for(&python)?, &[&script.display().to_string(), &caller.name])
 }
 
 fn run(binary: &Client, arguments: &[&str]) -> Result<()> {

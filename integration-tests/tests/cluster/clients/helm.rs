@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::{ClientIdentity, Clients};
+use xebec_integration_tests::clients::{self, ClientIdentity, HELM_3, HELM_4, KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 
 const CHART: [(&str, &str); 6] = [
@@ -17,13 +17,20 @@ const CHART: [(&str, &str); 6] = [
     ("templates/NOTES.txt", "{{ .Values.greeting }} from the kiosk\n"),
 ];
 
-pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
-    let clients = Clients::build()?;
-    let caller = ClientIdentity::new(cluster, &clients, "helm")?;
+pub(crate) fn version_3(cluster: &mut Cluster) -> Result<()> {
+    run(cluster, "helm", &clients::ensure(HELM_3)?)
+}
+
+pub(crate) fn version_4(cluster: &mut Cluster) -> Result<()> {
+    run(cluster, "helm-4", &clients::ensure(HELM_4)?)
+}
+
+fn run(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<()> {
+    let caller = ClientIdentity::create(cluster, name)?;
     let chart = caller.home.join("kiosk");
     CHART.iter().try_for_each(|(name, text)| write(&chart.join(name), text))?;
-    let helm = Helm { helm: caller.client_for(&clients.binary("helm"))?, chart: chart.display().to_string() };
-    let kubectl = caller.client_for(&clients.binary("kubectl"))?;
+    let helm = Helm { helm: caller.client_for(binary)?, chart: chart.display().to_string() };
+    let kubectl = caller.client_for(&clients::ensure(KUBECTL)?)?;
     helm.check_install(&kubectl)?;
     helm.check_upgrade(&kubectl)?;
     helm.check_uninstall(&kubectl)

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tempfile::NamedTempFile;
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::{images, wait};
 
@@ -46,7 +46,7 @@ fn pod() -> serde_json::Value {
 }
 
 fn revoke_on_all_masters(cluster: &Cluster, jane: &Person) -> Result<()> {
-    let kubectl = Clients::kubectl()?;
+    let kubectl = clients::ensure(KUBECTL)?;
     let mut streams = Vec::new();
     for master in &cluster.masters {
         let server = master.api();
@@ -70,7 +70,7 @@ fn revoke_on_all_masters(cluster: &Cluster, jane: &Person) -> Result<()> {
 
 /// Freezing the other masters cuts this one off, as a partition would, and keeps it reachable for its clients.
 fn revoke_on_isolated_master(cluster: &mut Cluster, omar: &Person) -> Result<()> {
-    let kubectl = Clients::kubectl()?;
+    let kubectl = clients::ensure(KUBECTL)?;
     let server = cluster.masters[0].api();
     let streams = [SHELL, WATCH].map(|line| omar.open(Command::new(&kubectl), &server, line));
     let streams = streams.into_iter().collect::<Result<Vec<_>>>()?;

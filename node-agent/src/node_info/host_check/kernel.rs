@@ -128,6 +128,8 @@ fn load(nft: &Path, rules: &str) -> std::io::Result<Output> {
 mod tests {
     use netlink_packet_route::link::InfoKind;
     use rtnetlink::{LinkMessageBuilder, LinkUnspec};
+    use xebec_test_support::machine::Need;
+    use xebec_test_support::skip;
 
     use super::*;
 
@@ -144,7 +146,13 @@ mod tests {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             vec![runtime.block_on(unknown_device()), nftables(Some("nft".into()), "add rule ip nosuch nosuch accept\n")]
         });
-        let remedy = if nix::unistd::geteuid().is_root() { "modprobe" } else { "root" };
+        let remedy = if skip::unless(Need::Mounts) {
+            "root"
+        } else if skip::unless(Need::Networks) {
+            return;
+        } else {
+            "modprobe"
+        };
         for finding in findings.await {
             assert!(finding.is_failure() && finding.remedy.contains(remedy), "{finding:?}");
         }
@@ -157,7 +165,7 @@ mod tests {
         let create = r#"printf '#!/bin/sh\n! grep ": ipv4_addr . inet_service"' > nft; chmod +x nft"#;
         assert!(Command::new("sh").args(["-c", create]).current_dir(&directory).status().unwrap().success());
         let findings = check(NetworkScope::Rules, Some(directory.path().join("nft"))).await;
-        let remedy = if nix::unistd::geteuid().is_root() { "nft 1.0.2" } else { "root" };
+        let remedy = if skip::unless(Need::Mounts) { "root" } else { "nft 1.0.2" };
         assert!(findings[0].is_failure() && findings[0].remedy.contains(remedy), "{findings:?}");
     }
 }

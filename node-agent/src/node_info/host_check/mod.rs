@@ -181,6 +181,9 @@ async fn run_isolated(
 
 #[cfg(test)]
 mod tests {
+    use xebec_test_support::machine::Need;
+    use xebec_test_support::skip;
+
     use super::*;
 
     #[tokio::test]
@@ -189,9 +192,12 @@ mod tests {
         let config = AgentConfig { data_dir: directory.path().join("not/yet/there"), ..AgentConfig::default() };
         let findings = kernel_probes(&config, &search_path()).await;
         let found: Vec<(&str, Status)> = findings.iter().map(|finding| (finding.check, finding.status)).collect();
-        let expected = match nix::unistd::geteuid().is_root() {
-            true => ["overlayfs", "veth", "vxlan", "nftables"].map(|check| (check, Status::Passed)).to_vec(),
-            false => vec![(PRIVILEGES, Status::Failed)],
+        let expected = if skip::unless(Need::Mounts) {
+            vec![(PRIVILEGES, Status::Failed)]
+        } else if skip::unless(Need::Pods) {
+            return;
+        } else {
+            ["overlayfs", "veth", "vxlan", "nftables"].map(|check| (check, Status::Passed)).to_vec()
         };
         assert_eq!(found, expected, "{findings:#?}");
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);

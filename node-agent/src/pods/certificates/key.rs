@@ -82,10 +82,16 @@ mod tests {
 
     use xebec_model::certificates::pod_certificate::{KEY_TYPES, verify_proof};
 
+    use xebec_test_support::machine::Need;
+    use xebec_test_support::skip;
+
     use super::*;
 
     #[test]
     fn every_key_type_has_valid_proof_and_is_readable_by_openssl() {
+        if skip::unless(Need::Program("openssl")) {
+            return;
+        }
         let file = tempfile::NamedTempFile::new().unwrap();
         for key_type in KEY_TYPES {
             let key = PodKey::generate(key_type, "uid").unwrap();

@@ -163,14 +163,14 @@ pub(super) fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Er
 #[cfg(test)]
 mod tests {
     use nix::sched::{CloneFlags, unshare};
+    use xebec_test_support::machine::Need;
     use xebec_test_support::skip;
 
     use super::*;
 
     #[test]
     fn unmount_does_not_propagate_to_node_mounts() {
-        if !nix::unistd::geteuid().is_root() {
-            skip::because("root");
+        if skip::unless(Need::Mounts) {
             return;
         }
         let directory = tempfile::tempdir().unwrap();

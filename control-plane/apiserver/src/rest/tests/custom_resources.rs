@@ -512,7 +512,7 @@ async fn create_is_rejected_while_the_crd_is_terminating() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_works_with_a_custom_resource() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     assert!(k.run("apply -f -", CART_CRD).await.contains("carts.shop.example created"));
     assert!(k.run("wait --for=condition=Established crd/carts.shop.example --timeout=5s", "").await.contains("met"));
     let red = cart("c", &json!({"color": "red"}));

@@ -1,6 +1,6 @@
 //! Runs the real kubectl against an in-process API server over plain HTTP.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use serde_json::json;
@@ -8,22 +8,14 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpListener;
 use tokio::process::{ChildStdout, Command};
 use xebec_model::Subresource;
-use xebec_test_support::skip;
+use xebec_test_support::clients::{ClientProgram, KUBECTL, OLD_KUBECTL};
 
 use super::*;
 use crate::testing::target;
 
-/// The kubectl binaries that `cargo xtask setup` has built, newest first, or else the one on the PATH.
+/// The installed kubectl binaries, newest first. A missing one is reported as a skip.
 pub(crate) fn kubectls() -> Vec<PathBuf> {
-    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/clients/bin");
-    let built = ["kubectl", "kubectl-1.28"].map(|name| built.join(name));
-    if built.iter().all(|binary| binary.is_file()) {
-        return built.to_vec();
-    }
-    skip::because("the two kubectl versions that `cargo xtask setup` builds");
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|dir| dir.join("kubectl")).find(|file| file.is_file());
-    vec![found.expect("kubectl not found: run `cargo xtask setup` to build it")]
+    [KUBECTL, OLD_KUBECTL].iter().filter_map(ClientProgram::find_or_skip).collect()
 }
 
 /// An API server and a kubectl that is configured for it.
@@ -35,14 +27,14 @@ pub(super) struct Kubectl {
 }
 
 impl Kubectl {
-    pub(super) async fn start() -> Kubectl {
-        let binary = kubectls().swap_remove(0);
+    pub(super) async fn start() -> Option<Kubectl> {
+        let binary = KUBECTL.find_or_skip()?;
         let fixture = Fixture::new().await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = format!("http://{}", listener.local_addr().unwrap());
         let app = app(&fixture, "jane");
         tokio::spawn(async move { axum::serve(listener, app).await });
-        Kubectl { binary, server, home: tempfile::tempdir().unwrap(), fixture }
+        Some(Kubectl { binary, server, home: tempfile::tempdir().unwrap(), fixture })
     }
 
     fn command(&self, arguments: &str) -> Command {
@@ -77,7 +69,7 @@ fn deployment(image: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_writes_and_reads() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     assert!(k.run("version", "").await.contains("Server Version: v1.35.0+xebec"));
     assert!(k.run("create -f -", &deployment("shop:1")).await.contains("deployment.apps/shop created"));
     assert!(k.run("get deploy", "").await.contains("shop"));
@@ -113,7 +105,7 @@ async fn kubectl_writes_and_reads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_server_side_apply_detects_conflicts() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     let apply = "apply --server-side -f -";
     assert!(k.run(apply, &deployment("shop:1")).await.contains("serverside-applied"));
     assert!(k.run("diff --server-side -f -", &deployment("shop:1")).await.is_empty());
@@ -140,7 +132,7 @@ async fn kubectl_server_side_apply_detects_conflicts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_switches_between_client_side_and_server_side_apply() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     k.run("apply -f -", &deployment("shop:1")).await;
     assert!(k.run("apply --server-side -f -", &deployment("shop:2")).await.contains("serverside-applied"));
     let image = "get deploy shop -o jsonpath={.spec.template.spec.containers[0].image}";
@@ -159,7 +151,7 @@ async fn kubectl_switches_between_client_side_and_server_side_apply() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_patches_edits_and_replaces() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     k.run("create -f -", &deployment("shop:1")).await;
     let image = "get deploy shop -o jsonpath={.spec.template.spec.containers[*].image}";
     let strategic =
@@ -204,7 +196,7 @@ async fn kubectl_patches_edits_and_replaces() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_auth_whoami_and_can_i() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     assert_eq!(k.run("auth can-i create deployments.apps --namespace default", "").await.trim(), "yes");
     let whoami = k.run("auth whoami", "").await;
     assert!(whoami.contains("jane") && whoami.contains("system:authenticated"), "{whoami}");
@@ -213,7 +205,7 @@ async fn kubectl_auth_whoami_and_can_i() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_creates_tokens_and_reports_quota_errors() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     let token = k.run("create token default --duration=20m --audience=vault", "").await;
     assert_eq!(token.trim().split('.').count(), 3, "{token}");
     k.run("create quota few --hard=configmaps=1", "").await;
@@ -224,7 +216,7 @@ async fn kubectl_creates_tokens_and_reports_quota_errors() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_approves_a_certificate() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     let key = xebec_proto::key::generate().unwrap();
     let pem = rcgen::CertificateParams::default().serialize_request(&key).unwrap().pem().unwrap();
     let request = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, pem);
@@ -238,7 +230,7 @@ async fn kubectl_approves_a_certificate() {
 /// kubectl 1.32 and later sends these requests as protobuf.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_imperative_create_commands_work() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     for (args, expected) in [
         ("namespace shop", "namespace/shop created"),
         ("deployment web --image=shop:1 --replicas=2 --port=80", "deployment.apps/web created"),
@@ -296,7 +288,7 @@ async fn kubectl_imperative_create_commands_work() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_shows_validation_errors() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     let cases = [
         (deployment("x").replace("replicas", "replicsa"), "unknown field \"spec.replicsa\""),
         (deployment("x").replace("name: shop", "name: Shop_1"), "metadata.name: Invalid value"),
@@ -330,7 +322,7 @@ async fn read_until(lines: &mut Lines<BufReader<ChildStdout>>, wanted: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kubectl_watches_pods_and_reads_logs() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     let mut watch = k.command("get pods -w --output-watch-events").spawn().unwrap();
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\nspec: {containers: [{name: app, image: 'shop:1'}]}\n";

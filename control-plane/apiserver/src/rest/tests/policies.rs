@@ -372,7 +372,7 @@ async fn policy_audit_annotations_are_recorded() {
 
 #[tokio::test]
 async fn kubectl_works_with_policies() {
-    let k = Kubectl::start().await;
+    let Some(k) = Kubectl::start().await else { return };
     let policy = r#"
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL, OLD_KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::rest::{self, Credentials, RestClient};
 use xebec_integration_tests::wait;
@@ -20,15 +20,17 @@ const PODS: &str = "/apis/metrics.k8s.io/v1beta1/namespaces/harbour/pods";
 const METRICS_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
+    let binaries = [clients::ensure(KUBECTL)?, clients::ensure(OLD_KUBECTL)?];
     let extension = Extension::deploy(cluster)?;
     extension.apply(MANIFESTS)?;
     extension.run("wait apiservice v1beta1.metrics.k8s.io --for=condition=Available --timeout=30s")?;
     extension.run("wait pod ballast -n harbour --for=condition=Ready --timeout=60s")?;
     check_access_control(cluster, &extension)?;
     check_usage(&extension)?;
-    for binary in ["kubectl", "kubectl-1.28"] {
-        let kubectl = Client::new(&Clients::build()?.binary(binary), cluster.client().kubeconfig());
-        wait::until("metrics for all nodes and pods", METRICS_TIMEOUT, || top(&kubectl)).context(binary)?;
+    for binary in binaries {
+        let kubectl = Client::new(&binary, cluster.client().kubeconfig());
+        wait::until("metrics for all nodes and pods", METRICS_TIMEOUT, || top(&kubectl))
+            .context(binary.display().to_string())?;
     }
     let identity = rest::identity(cluster.client().kubeconfig())?;
     for master in &cluster.masters {

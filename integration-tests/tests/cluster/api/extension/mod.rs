@@ -13,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 pub(crate) use metrics::run as metrics;
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 use xebec_integration_tests::images;
 use xebec_integration_tests::rest::{Credentials, Identity, RestClient};
@@ -37,7 +37,7 @@ impl Extension {
         let addresses = cluster.workers.iter().map(|worker| worker.host.address.to_string());
         let names = addresses.chain(["extension.harbour.svc".to_owned()]).collect::<Vec<_>>();
         let certified = rcgen::generate_simple_self_signed(names).context("generate a certificate")?;
-        let kubectl = Client::new(&Clients::build()?.binary("kubectl"), cluster.client().kubeconfig());
+        let kubectl = Client::new(&clients::ensure(KUBECTL)?, cluster.client().kubeconfig());
         let extension = Extension { kubectl, certificate: certified.cert.pem() };
         extension.apply(&SERVER.replace("KEY", &STANDARD.encode(certified.signing_key.serialize_pem())))?;
         extension.run("rollout status deployment extension -n harbour --timeout=90s")?;

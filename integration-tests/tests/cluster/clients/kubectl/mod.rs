@@ -6,6 +6,8 @@
 //! | 1.31 | JSON | WebSockets | SPDY in WebSockets | OpenAPI v3 |
 //! | 1.35 | protobuf | WebSockets | SPDY in WebSockets | OpenAPI v3 |
 //!
+//! Until 1.28 and 1.35 are compiled, the packaged 1.29 and 1.34 take their places.
+//!
 //! Each suite is a sequence of commands as a user might type them, each with text that its output must contain.
 
 mod access;
@@ -22,19 +24,20 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use xebec_integration_tests::cli::{Client, RunningCommand};
-use xebec_integration_tests::clients::{ClientIdentity, Clients};
+use xebec_integration_tests::clients::{self, ClientIdentity, Clients, KUBECTL, OLD_KUBECTL};
 use xebec_integration_tests::cluster::Cluster;
 
 pub(crate) fn oldest_release(cluster: &mut Cluster) -> Result<()> {
-    run(cluster, "kubectl-1.28")
+    run(cluster, "kubectl-1-28", &clients::ensure(OLD_KUBECTL)?)
 }
 
 pub(crate) fn middle_release(cluster: &mut Cluster) -> Result<()> {
-    run(cluster, Clients::build()?.intermediate_kubectl()?)
+    let clients = Clients::build()?;
+    run(cluster, "kubectl-1-31", &clients.binary(clients.intermediate_kubectl()?))
 }
 
 pub(crate) fn newest_release(cluster: &mut Cluster) -> Result<()> {
-    run(cluster, "kubectl")
+    run(cluster, "kubectl", &clients::ensure(KUBECTL)?)
 }
 
 type Suite = (&'static str, fn(&KubectlFixture) -> Result<()>);
@@ -52,13 +55,13 @@ const SUITES: [Suite; 10] = [
     ("deletion", objects::delete),
 ];
 
-fn run(cluster: &mut Cluster, binary: &str) -> Result<()> {
-    let clients = Clients::build()?;
-    let caller = ClientIdentity::new(cluster, &clients, &binary.replace('.', "-"))?;
-    let kubectl = caller.client_for(&clients.binary(binary))?;
+/// `name` is the client's key in `clients.tsv`.
+fn run(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<()> {
+    let caller = ClientIdentity::create(cluster, name)?;
+    let kubectl = caller.client_for(binary)?;
     let worker = cluster.workers.first().context("the cluster has no worker")?.host.name.clone();
     let xebec = caller.client_for(cluster.binary())?;
-    let fixture = KubectlFixture { kubectl, xebec, caller, worker, is_newest: binary == "kubectl" };
+    let fixture = KubectlFixture { kubectl, xebec, caller, worker, is_newest: name == "kubectl" };
     let errors = SUITES.iter().filter_map(|(name, suite)| Some(format!("{name}: {:#}", suite(&fixture).err()?)));
     let failures: Vec<String> = errors.collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n  "));

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use xebec_integration_tests::cli::Client;
-use xebec_integration_tests::clients::Clients;
+use xebec_integration_tests::clients::{self, KUBECTL};
 use xebec_integration_tests::cluster::{Cluster, Master, START_TIMEOUT};
 use xebec_integration_tests::command::run_line;
 use xebec_integration_tests::wait;
@@ -52,7 +52,7 @@ pub(super) fn wait_until_whole(cluster: &mut Cluster) -> Result<()> {
 pub(super) fn fail_over(cluster: &mut Cluster) -> Result<()> {
     let kubeconfig = cluster.plan.directory().join("unchanged.kubeconfig");
     std::fs::copy(cluster.client_of(2).kubeconfig(), &kubeconfig)?;
-    let kubectl = Client::new(&Clients::build()?.binary("kubectl"), &kubeconfig);
+    let kubectl = Client::new(&clients::ensure(KUBECTL)?, &kubeconfig);
     let request = ["get", "--raw=/api/v1/namespaces", "--request-timeout=1s"];
     for is_isolated in [false, true] {
         wait::until("kubectl to work", START_TIMEOUT, || kubectl.run(&request))?;

@@ -5,6 +5,8 @@ use std::process::Stdio;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+use xebec_test_support::machine::Need;
+use xebec_test_support::skip;
 
 use super::*;
 use crate::table::testing::gateway;
@@ -108,6 +110,9 @@ fn gateway_with(secrets: Vec<Value>) -> Vec<Value> {
 
 #[tokio::test]
 async fn ingresses_and_gateways_serve_certificates_made_by_openssl() {
+    if skip::unless(Need::Program("openssl")) {
+        return;
+    }
     let running = RunningProxy::start(&[]).await;
     let unrelated = KeyPair::generate("ec prime256v1; CN=b.example; v1").await.secret("unrelated");
     let mut failed = Vec::new();
@@ -127,6 +132,9 @@ async fn ingresses_and_gateways_serve_certificates_made_by_openssl() {
 
 #[tokio::test]
 async fn certificate_with_a_subject_alt_name_wins_over_one_with_only_a_common_name() {
+    if skip::unless(Need::Program("openssl")) {
+        return;
+    }
     let legacy = KeyPair::generate("ec prime256v1; v1").await;
     let table = fixture(&gateway_with(vec![legacy.secret("legacy"), secret("tls", &["a.example"])])).table();
     let served = |host| table.certificate(EntryPoint::Https, Some(host)).unwrap().cert.clone();
@@ -135,6 +143,9 @@ async fn certificate_with_a_subject_alt_name_wins_over_one_with_only_a_common_na
 
 #[tokio::test]
 async fn event_says_what_is_wrong_with_a_secret() {
+    if skip::unless(Need::Program("openssl")) {
+        return;
+    }
     for (script, expected) in [
         ("key RSA -pkeyopt rsa_keygen_bits:1024; v3", "key is RSA with 1024 bits"),
         ("key RSA -pkeyopt rsa_keygen_pubexp:3; v3", "key is RSA with 2048 bits and exponent 3;"),
@@ -157,6 +168,9 @@ async fn event_says_what_is_wrong_with_a_secret() {
 
 #[tokio::test]
 async fn pods_may_present_any_certificate() {
+    if skip::unless(Need::Program("openssl")) {
+        return;
+    }
     let annotations = json!({"nginx.ingress.kubernetes.io/backend-protocol": "HTTPS", "nginx.ingress.kubernetes.io/ssl-redirect": "false"});
     let running = RunningProxy::start(&[]).await;
     let only_on_pods = [
@@ -181,6 +195,9 @@ async fn pods_may_present_any_certificate() {
 
 #[tokio::test]
 async fn failed_handshake_with_a_pod_is_logged_with_its_cause() {
+    if skip::unless(Need::Program("openssl")) {
+        return;
+    }
     let pair = KeyPair::generate("key RSA; v3").await;
     let (_pod, without_ecdhe) = pair.start_pod("-tls1_2 -cipher AES128-SHA").await;
     let without_tls = EchoPod::start().await.address;

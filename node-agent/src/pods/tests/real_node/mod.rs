@@ -16,6 +16,7 @@ use xebec_node_plan::pod::observed::Preparation;
 use xebec_proto::v1::open_stream::Kind;
 use xebec_proto::v1::stream_frame::Frame;
 use xebec_proto::v1::{AttachStream, ExecStream, LogStream, OpenStream, StreamFrame};
+use xebec_test_support::machine::Need;
 use xebec_test_support::{skip, wait};
 
 use super::fixture::{NodeFixture, TEST_TIMEOUT, deleted, pod};
@@ -97,8 +98,11 @@ impl Machine {
     /// Like `start`, with a separate disk of this size for images and containers.
     async fn start_on(test: &str, disk: Option<&str>) -> Option<Machine> {
         let containerd = containerd_binary();
-        if containerd == Path::new("") || !nix::unistd::geteuid().is_root() {
-            skip::because("root or XEBEC_REAL_CONTAINERD=1");
+        if containerd == Path::new("") {
+            skip::because("XEBEC_REAL_CONTAINERD=1");
+            return None;
+        }
+        if skip::unless(Need::Pods) {
             return None;
         }
         let directory = TestDir(tempfile::Builder::new().prefix("xebec-").tempdir().unwrap());

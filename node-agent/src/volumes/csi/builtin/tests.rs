@@ -13,6 +13,7 @@ use xebec_node_plan::desired::claimed_volume::ClaimedVolume;
 use xebec_node_plan::desired::redacted::RedactedMap;
 use xebec_node_plan::desired::references::References;
 use xebec_node_plan::storage::csi::held_volumes::{RequestedPath, VolumeId};
+use xebec_test_support::machine::Need;
 use xebec_test_support::{skip, wait};
 
 use super::*;
@@ -169,8 +170,7 @@ async fn read_only_follows_source_and_pod_not_access_modes() {
 
 #[test]
 fn read_only_pod_does_not_block_writer() {
-    if !nix::unistd::geteuid().is_root() {
-        skip::because("root");
+    if skip::unless(Need::Mounts) {
         return;
     }
     let directory = tempfile::tempdir().unwrap();

@@ -1,14 +1,41 @@
 //! Runs cargo commands as named, timed steps.
 
+mod report;
+
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
+pub(crate) use report::Report;
+use report::TestSummary;
 use xebec_integration_tests::artifacts::{without_cargo_env, workspace};
 
 /// Makes tests rewrite their expected output.
 pub(crate) const UPDATE_EXPECT: [(&str, &str); 1] = [("UPDATE_EXPECT", "1")];
+
+/// Restarts this command with compiler settings for a build that is made once: incremental caches and debug information
+/// would only cost time and disk. Every cargo below inherits them, also those that tests start.
+///
+/// Does nothing if `CARGO_INCREMENTAL` is set, so that a developer can share one build with `cargo xtask check`.
+pub(crate) fn use_cheap_settings() -> Result<()> {
+    if std::env::var_os("CARGO_INCREMENTAL").is_some() {
+        return Ok(());
+    }
+    let mut settings = vec![
+        ("CARGO_INCREMENTAL", "0"),
+        ("CARGO_PROFILE_DEV_DEBUG", "none"),
+        // Huge pages make rustc faster. Xebec's own allocator reads another variable.
+        ("MALLOC_CONF", "thp:always,metadata_thp:always"),
+    ];
+    // Splitting a crate repeats work, which pays only if cores are idle.
+    if std::thread::available_parallelism().is_ok_and(|cores| cores.get() <= 4) {
+        settings.push(("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1"));
+    }
+    settings.retain(|(name, _)| std::env::var_os(name).is_none());
+    Err(Command::new("/proc/self/exe").args(std::env::args_os().skip(1)).envs(settings).exec()).context("restart xtask")
+}
 
 /// Runs a step, printing a heading and the elapsed time.
 pub(crate) fn step(name: &str, arguments: &[&str]) -> Result<()> {
@@ -49,18 +76,18 @@ pub(crate) fn documentation() -> Result<()> {
 }
 
 /// Runs tests with additional environment variables, concurrently with another step. Output is forwarded in whole,
-/// unmodified lines, because people and tools search it for what ran. Returns the number of passed tests. Failures are
-/// repeated in the error, which is often all that is read of a long run.
-pub(crate) fn concurrent_test_step(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<usize> {
-    run_tests(name, arguments, environment).map(|summary| summary.passed)
+/// unmodified lines, because people and tools search it for what ran. Failures are repeated in the error,
+/// which is often all that is read of a long run.
+pub(crate) fn concurrent_test_step(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<Report> {
+    run_tests(name, arguments, environment).map(TestSummary::into_report)
 }
 
 /// Like [`concurrent_test_step`], for arguments that select tests by name. Fails if no test ran, because cargo reports
 /// success when a filter matches nothing, for example after a test was renamed.
-pub(crate) fn filtered_test_step(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<usize> {
+pub(crate) fn filtered_test_step(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<Report> {
     let summary = run_tests(name, arguments, environment)?;
-    ensure!(summary.any_passed, "{name} failed: no test matches `cargo {}`", arguments.join(" "));
-    Ok(summary.passed)
+    ensure!(summary.any_passed(), "{name} failed: no test matches `cargo {}`", arguments.join(" "));
+    Ok(summary.into_report())
 }
 
 fn run_tests(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Result<TestSummary> {
@@ -97,88 +124,4 @@ fn timed(name: &str, arguments: &[&str], run: impl FnOnce(Command) -> Result<Exi
     ensure!(status.success(), "{name} failed ({status}); rerun it with `cargo {}`", arguments.join(" "));
     eprintln!("── {name}: ok, {:.0} s", started.elapsed().as_secs_f64());
     Ok(())
-}
-
-/// A summary of test output: the number of passed tests and the output of failed ones.
-#[derive(Default)]
-struct TestSummary {
-    passed: usize,
-    /// Whether a test binary's final line counts a passed test. With `--nocapture`, a test's output splits its
-    /// `test … ok` line, so `passed` misses it.
-    any_passed: bool,
-    lines: Vec<String>,
-    in_failure: bool,
-}
-
-impl TestSummary {
-    /// Maximum number of lines to repeat. The last lines are kept, because they are the most informative.
-    const MAX_LINES: usize = 150;
-
-    fn parse_line(&mut self, line: &str) {
-        self.passed += usize::from(line.starts_with("test ") && line.contains("... ok"));
-        self.any_passed |= line.strip_prefix("test result: ok. ").is_some_and(|counts| !counts.starts_with("0 "));
-        self.in_failure = match line.strip_prefix("test ") {
-            Some(outcome) => outcome.contains("... FAILED"),
-            None => self.in_failure || line == "failures:",
-        };
-        if self.in_failure {
-            self.lines.push(line.to_owned());
-        }
-    }
-
-    fn failures(&self) -> String {
-        let last = &self.lines[self.lines.len().saturating_sub(Self::MAX_LINES)..];
-        last.iter().map(|line| format!("\n{line}")).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn outcomes(output: &str) -> TestSummary {
-        let mut outcomes = TestSummary::default();
-        output.lines().for_each(|line| outcomes.parse_line(line));
-        outcomes
-    }
-
-    fn failures_of(output: &str) -> String {
-        outcomes(output).failures()
-    }
-
-    #[test]
-    fn passed_tests_are_counted() {
-        assert_eq!(outcomes("running 3 tests\ntest a ... ok\ntest b ... FAILED\ntest c ... ok (1.0 s)").passed, 2);
-    }
-
-    #[test]
-    fn filter_that_matches_no_test_is_detected() {
-        let none = "running 0 tests\n\ntest result: ok. 0 passed; 0 failed; 0 ignored; 9 filtered out\n";
-        let uncaptured = "running 1 test\ntest a ... output\nok\n\ntest result: ok. 1 passed; 0 failed\n";
-        assert!(!outcomes(none).any_passed);
-        assert!(outcomes(&format!("{none}{uncaptured}{none}")).any_passed);
-    }
-
-    #[test]
-    fn failed_scenarios_are_repeated_with_their_reasons() {
-        let output = "test a ... ok (1.0 s)\ntest b ... FAILED (2.0 s)\n  too late\ntest c ... ok (1.0 s)\nthe logs";
-        assert_eq!(failures_of(output), "\ntest b ... FAILED (2.0 s)\n  too late");
-    }
-
-    #[test]
-    fn failures_are_repeated_and_nothing_else_is() {
-        let good = "running 1 test\ntest a ... ok\n\ntest result: ok. 1 passed\n";
-        let bad = "test b ... FAILED\n\nfailures:\n\n---- b stdout ----\ntoo late\n\nfailures:\n    b\n\ntest result: FAILED.";
-        assert_eq!(failures_of(good), "");
-        let expected = "\ntest b ... FAILED\n\nfailures:\n\n---- b stdout ----\ntoo late\n\nfailures:\n    b\n";
-        assert_eq!(failures_of(&format!("{good}{bad}\n{good}")), expected);
-    }
-
-    #[test]
-    fn long_failure_output_keeps_the_last_lines() {
-        let lines: Vec<String> = (0..1000).map(|line| line.to_string()).collect();
-        let failures = failures_of(&format!("failures:\n{}", lines.join("\n")));
-        assert_eq!(failures.lines().count(), TestSummary::MAX_LINES + 1);
-        assert!(failures.ends_with("\n999"));
-    }
 }
