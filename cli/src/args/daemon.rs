@@ -440,12 +440,16 @@ pub(crate) struct DevArguments {
     /// Leave the pods running on exit; the next `xebec dev` adopts them
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Directory for all data; existing data is reused
-    #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR", default_value = "/var/lib/xebec/dev")]
-    pub(crate) data_dir: PathBuf,
-    /// Listen address of the API server
-    #[arg(long, env = "XEBEC_LISTEN", value_name = "ADDRESS:PORT", default_value = "127.0.0.1:6443")]
-    pub(crate) listen: String,
+    /// Run only the master, on free ports and without privileges; pods stay Pending [default: where pods cannot run]
+    #[arg(long, conflicts_with_all = ["logs", "keep"])]
+    pub(crate) no_node: bool,
+    /// Directory for all data; existing data is reused [default: /var/lib/xebec/dev; without a node:
+    /// ~/.local/share/xebec/dev]
+    #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Listen address of the API server [default: 127.0.0.1:6443; without a node: a free port]
+    #[arg(long, env = "XEBEC_LISTEN", value_name = "ADDRESS:PORT")]
+    pub(crate) listen: Option<String>,
     /// IP address of the node, used by pods and the API [default: the address of the default route]
     #[arg(long, env = "XEBEC_NODE_ADDRESS", value_name = "IP")]
     pub(crate) node_address: Option<String>,
@@ -464,7 +468,7 @@ pub(crate) struct DevArguments {
 
 /// Registry flags for commands that have no `--config` file. `agent` repeats these fields instead of flattening this
 /// struct, because with `flatten` serde cannot report the position of an error in the file.
-#[derive(Clone, Debug, Default, Args)]
+#[derive(Clone, Debug, Default, PartialEq, Args)]
 pub(crate) struct RegistryArguments {
     /// Registry mirrors, credentials and certificates, in the k3s format [default: /etc/xebec/registries.yaml]
     #[arg(long, env = "XEBEC_PRIVATE_REGISTRY", value_name = "FILE")]

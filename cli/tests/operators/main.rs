@@ -4,6 +4,7 @@ mod changed_settings;
 mod cluster_admin;
 mod command_line;
 mod credentials;
+mod dev_without_node;
 mod developers;
 mod disaster_recovery;
 mod first_start;

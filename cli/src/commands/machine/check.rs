@@ -11,7 +11,6 @@ use anyhow::{Result, ensure};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use xebec_model::networking::family::Family;
-use xebec_node_agent::AgentConfig;
 use xebec_node_agent::node_info::host_check::{self, Finding, Status};
 
 use crate::args::{AgentArguments, CheckArguments, CheckOutput, Output, ServerArguments};
@@ -23,7 +22,7 @@ use crate::{print, settings};
 /// Collects the preflight checks of a machine.
 #[derive(Default)]
 pub(crate) struct Checks {
-    findings: Vec<Finding>,
+    pub(super) findings: Vec<Finding>,
     /// The findings about the pod and Service ranges.
     pub(crate) ranges: Vec<Finding>,
     /// Masters that must be reachable.
@@ -105,7 +104,8 @@ impl Checks {
             settings.node_address = Some("127.0.0.1".to_owned());
         }
         let config = daemon::agent::config(AgentArguments { token: None, token_file: None, ..settings })?;
-        self.node(&config, path, "agent").await;
+        self.findings.extend(host_check::node(&config, path).await);
+        self.findings.extend(host_check::node_ports(&config, "agent"));
         self.masters.extend(host_check::known_masters(&config));
         if host_check::has_joined(&config.data_dir) {
             self.ranges = host_check::joined_ranges(&config).await;
@@ -121,12 +121,6 @@ impl Checks {
                 .collect();
         }
         Ok(())
-    }
-
-    /// Adds the checks for a node that runs as `xebec COMMAND`.
-    pub(crate) async fn node(&mut self, config: &AgentConfig, path: &[PathBuf], command: &str) {
-        self.findings.extend(host_check::node(config, path).await);
-        self.findings.extend(host_check::node_ports(config, command));
     }
 
     /// Returns the masters that this machine must reach.
@@ -160,7 +154,7 @@ impl Checks {
     }
 }
 
-fn format_finding(Finding { check, status, message, remedy }: &Finding) -> String {
+pub(super) fn format_finding(Finding { check, status, message, remedy }: &Finding) -> String {
     let word = match status {
         Status::Passed => "ok",
         Status::Warning => "warning",

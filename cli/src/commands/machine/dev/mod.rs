@@ -4,6 +4,7 @@
 mod api;
 mod exclusive;
 mod forward;
+mod no_node;
 mod ports;
 mod publish;
 
@@ -12,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::Value;
 use xebec_control_plane::cluster::snapshots::SnapshotConfig;
 use xebec_control_plane::server::master_file::MasterFile;
@@ -20,7 +21,7 @@ use xebec_control_plane::server::{Master, ServerConfig, StartOptions};
 use xebec_controllers::network::ingress::{NODE_LABEL, PENDING};
 use xebec_model::networking::family::{Cidrs, Family};
 use xebec_node_agent::containerd::uninstall::remove_profile;
-use xebec_node_agent::node_info::host_check;
+use xebec_node_agent::node_info::host_check::{self, Finding};
 use xebec_node_agent::uninstall::stop_pods;
 use xebec_node_agent::{Agent, AgentConfig, EvictionOptions, EvictionRules};
 use xebec_proto::v1::{CreateTokenRequest, Role};
@@ -41,6 +42,8 @@ use crate::print::{self, Screen};
 use crate::settings::host;
 use crate::{error_hints, settings};
 
+const DATA_DIR: &str = "/var/lib/xebec/dev";
+
 /// Lifetime of the join token: long enough for the in-process agent to join even on a slow machine.
 const TOKEN_SECONDS: u64 = 3600;
 /// Timeout of a request to the in-process master.
@@ -59,7 +62,6 @@ const EVICTION_HARD: &str = "nodefs.available<1Gi,nodefs.inodesFree<1%";
 pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> Result<()> {
     // Report errors in the manifests before anything starts.
     let manifests = if arguments.files.files.is_empty() { Vec::new() } else { manifest::read_all(&arguments.files)? };
-    ensure!(nix::unistd::geteuid().is_root(), "`xebec dev` must run as root to start containers: sudo xebec dev");
     let screen = Screen::default();
     if manifests.is_empty() && !arguments.logs {
         log::start()?
@@ -67,31 +69,34 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
         log::start_above(&screen)?
     }
     let signals = Signals::catch()?;
-    let data_dir = std::path::absolute(&arguments.data_dir).context("--data-dir")?;
+    let data_dir =
+        std::path::absolute(arguments.data_dir.as_deref().unwrap_or(DATA_DIR.as_ref())).context("--data-dir")?;
+    let mut checks = Checks::default();
+    if !arguments.no_node {
+        let node = AgentConfig { data_dir: data_dir.join("agent"), ..AgentConfig::default() };
+        checks.findings = host_check::node(&node, &host_check::search_path()).await;
+    }
+    if arguments.no_node || checks.findings.iter().any(Finding::is_failure) {
+        no_node::explain(&checks.findings, &data_dir)?;
+        return no_node::run(&arguments, namespace, &manifests, &screen, signals).await;
+    }
     let address = node_address(arguments.node_address.as_deref())?;
-    let listen: SocketAddr = settings::parse("listen", &arguments.listen, "ADDRESS:PORT, for example 127.0.0.1:6443")?;
+    let listen = listen(&arguments)?.unwrap_or(SocketAddr::from(([127, 0, 0, 1], 6443)));
     let node = node(&arguments, &data_dir, listen, address)?;
     exclusive::check(&node)?;
     let mut server = server(&data_dir, listen, address);
     let options = apply_flags(&arguments, &mut server)?;
     let saved = MasterFile::load(&server.data_dir)?;
-    let mut checks = Checks::default();
     if saved.is_none() {
         checks.ranges = host_check::ranges(server.cluster_cidr, server.service_cidr).await;
     }
     checks.listeners(&server, "dev");
-    checks.node(&node, &host_check::search_path(), "dev").await;
+    checks.findings.extend(host_check::node_ports(&node, "dev"));
     checks.require().await?;
     let pods = saved.map_or(server.cluster_cidr, |file| file.pod_cidrs());
     let master = Master::start_with(server, options).await.context("start the master")?;
     let kubeconfig = master.admin_kubeconfig();
-    let connection = Connection {
-        kubeconfig: Some(kubeconfig.clone()),
-        namespace,
-        request_timeout: Span(REQUEST_TIMEOUT),
-        is_fixed: true,
-        ..Connection::default()
-    };
+    let connection = connection(&master, namespace);
     let agent = match start(&connection, node.clone()).await {
         Ok(agent) => agent,
         Err(error) => {
@@ -115,6 +120,21 @@ pub(crate) async fn run(arguments: DevArguments, namespace: Option<String>) -> R
     clean_up(&node, &data_dir, arguments.keep).await
 }
 
+fn listen(arguments: &DevArguments) -> Result<Option<SocketAddr>> {
+    let parse = |text| settings::parse("listen", text, "ADDRESS:PORT, for example 127.0.0.1:6443");
+    Ok(arguments.listen.as_deref().map(parse).transpose()?)
+}
+
+fn connection(master: &Master, namespace: Option<String>) -> Connection {
+    Connection {
+        kubeconfig: Some(master.admin_kubeconfig()),
+        namespace,
+        request_timeout: Span(REQUEST_TIMEOUT),
+        is_fixed: true,
+        ..Connection::default()
+    }
+}
+
 async fn start(connection: &Connection, node: AgentConfig) -> Result<Agent> {
     let token = token(connection).await.context("create a join token for the node")?;
     Agent::start(AgentConfig { token: Some(token), ..node }).await.context("start the node agent")
@@ -128,9 +148,6 @@ async fn run_workloads(
     with_logs: bool,
     screen: &Screen,
 ) -> Infallible {
-    // Force conflicts: the files override any changes made since the last run.
-    let owner = FieldManagerFlags { field_manager: FIELD_MANAGER.to_owned(), force_conflicts: true };
-    let request = UpRequest { manifests, owner, ready_timeout: None };
     let bring_up = async {
         if manifests.is_empty() {
             return;
@@ -138,10 +155,7 @@ async fn run_workloads(
         if let Ok(Err(error)) = tokio::time::timeout(NODE_TIMEOUT, node_is_ready(connection)).await {
             tracing::debug!(error = format!("{error:#}"), "cannot check node readiness; continuing");
         }
-        if let Err(error) = up::bring_up(connection, &request, screen).await {
-            screen.freeze_status();
-            screen.message(&error_hints::explain(&error));
-        }
+        apply(connection, manifests, screen).await;
     };
     let show_logs = async {
         if with_logs
@@ -154,6 +168,16 @@ async fn run_workloads(
     let console = serve_console(connection, screen);
     tokio::join!(publish::run(connection, node, screen), allow_proxy(connection, screen), console, bring_up, show_logs)
         .0
+}
+
+async fn apply(connection: &Connection, manifests: &[Manifest], screen: &Screen) {
+    // Force conflicts: the files override any changes made since the last run.
+    let owner = FieldManagerFlags { field_manager: FIELD_MANAGER.to_owned(), force_conflicts: true };
+    let request = UpRequest { manifests, owner, ready_timeout: None };
+    if let Err(error) = up::bring_up(connection, &request, screen).await {
+        screen.freeze_status();
+        screen.message(&error_hints::explain(&error));
+    }
 }
 
 /// Takes a free port, because any fixed one may be that of a Service.
