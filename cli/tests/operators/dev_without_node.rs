@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use crate::harness::{Masters, until};
 
 /// The master's default directory, below the home directory.
-const SERVER: &str = ".local/share/xebec/dev/server";
+const SERVER: &str = ".local/share/xebec/dev/no-node";
 
 fn wait_for_output(masters: &Masters, name: &str, expected: &str) {
     until(expected, || {
@@ -23,7 +23,7 @@ fn machine_that_cannot_run_pods_gets_the_reason_a_master_and_the_console() {
     {
         wait_for_output(&masters, "m1", expected);
     }
-    assert!(masters.has_config_map("data/server", "a"));
+    assert!(masters.has_config_map("data/no-node", "a"));
 }
 
 #[test]
@@ -48,11 +48,11 @@ fn data_survives_a_second_start_and_the_loss_of_the_port() {
 #[test]
 fn cluster_with_a_node_is_not_started_without_it() {
     let mut masters = Masters::empty();
-    std::fs::create_dir_all(masters.path("data/agent/pods")).unwrap();
+    std::fs::create_dir_all(masters.path("data/server")).unwrap();
     for flags in [&["--data-dir=data"][..], &["--data-dir=data", "--no-node"]] {
         masters.start_dev("m1", flags);
         let (status, error) = masters.wait_for_exit("m1");
         assert!(!status.success() && error.contains("has a node"), "{error}");
-        assert!(!masters.path("data/server").exists());
+        assert!(!masters.path("data/no-node").exists());
     }
 }

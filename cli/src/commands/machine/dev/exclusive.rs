@@ -41,7 +41,8 @@ fn find_other_node() -> Option<(u32, String)> {
     pids.filter(|pid| *pid != std::process::id()).filter(shares_network).find_map(|pid| {
         let executable = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
         let command = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-        Some((pid, verb(&executable, &command)?.to_owned()))
+        let verb = verb(&executable, &command).filter(|_| !super::no_node::is_mode_of(pid))?;
+        Some((pid, verb.to_owned()))
     })
 }
 
