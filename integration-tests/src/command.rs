@@ -1,6 +1,6 @@
 //! Runs external commands to completion. Errors include the command line and the command's output.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
@@ -22,7 +22,7 @@ pub fn run<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> Result<String> {
 
 /// Runs `program` and returns its output and status, whether or not it succeeded.
 pub fn output<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> Result<Output> {
-    let path = std::env::var_os("PATH").and_then(|path| std::env::join_paths(dirs(&path)).ok());
+    let path = search_path();
     let mut command = Command::new(program);
     command.args(arguments).envs(path.map(|path| ("PATH", path)));
     command
@@ -41,6 +41,11 @@ pub fn run_line(command_line: &str) -> Result<String> {
 /// Whether an executable with this name is on the PATH.
 pub fn is_installed(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| dirs(&path).iter().any(|dir| dir.join(program).is_file()))
+}
+
+/// Returns the PATH with the directories of root's tools.
+pub fn search_path() -> Option<OsString> {
+    std::env::var_os("PATH").and_then(|path| std::env::join_paths(dirs(&path)).ok())
 }
 
 /// Returns the directories in `path`, followed by any missing sbin directories.

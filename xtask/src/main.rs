@@ -73,7 +73,7 @@ enum Command {
         /// Use an optimized build, which takes longer to compile
         #[arg(long)]
         release: bool,
-        /// Stop as soon as the shop has responded
+        /// Stop as soon as the shop has responded or, where pods cannot run, the masters have
         #[arg(long)]
         once: bool,
     },

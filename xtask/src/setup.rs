@@ -110,7 +110,7 @@ pub(crate) fn for_tests(yes: bool, with_remaining: bool) -> Result<()> {
     }
     if let Some(missing) = Need::Pods.missing() {
         ensure!(!in_ci(), "with CI=true no scenario may be skipped, but this machine lacks {missing}");
-        eprintln!("Tests that run pods will be skipped: this machine lacks {missing}.");
+        eprintln!("Tests that run pods will be skipped, because this machine lacks {missing}.");
     }
     Ok(())
 }

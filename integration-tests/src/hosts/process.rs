@@ -42,6 +42,7 @@ impl Process {
             .arg("--")
             .arg(binary)
             .args(arguments)
+            .envs(crate::command::search_path().map(|path| ("PATH", path)))
             .envs(environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(output)

@@ -1,7 +1,7 @@
 //! Lists the scenarios, and selects them by the harness's arguments.
 
 use Tier::{Compiled, Core, Every, Remaining};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use xebec_integration_tests::cluster::Cluster;
 
 use crate::{api, cli, clients, failures, network, node, operations, security, storage, workloads};
@@ -117,6 +117,10 @@ impl Selection {
         let mut scenarios: Vec<&Scenario> = SCENARIOS.iter().collect();
         let has = |flag: &str| arguments.iter().any(|argument| argument == flag);
         let matches = |name: &str, word: &str| if has("--exact") { name == word } else { name.contains(word) };
+        ensure!(
+            !(has("--core") && has("--remaining")),
+            "choose --core or --remaining; without them, all scenarios run"
+        );
         let mut words = Vec::new();
         let mut rest = arguments.iter().flat_map(|argument| argument.splitn(2, '='));
         while let Some(argument) = rest.next() {
@@ -131,14 +135,21 @@ impl Selection {
                 "--test-threads" | "--color" | "--format" | "-Z" => {
                     rest.next();
                 }
-                "--exact" | "--list" | "--nocapture" | "--no-capture" | "--include-ignored" => {}
-                flag if flag.starts_with('-') => eprintln!("warning: the cluster scenarios ignore {flag}"),
+                "--exact" | "--list" | "--nocapture" | "--no-capture" | "--include-ignored" | "--quiet" | "-q"
+                | "--show-output" => {}
+                "--ignored" => scenarios.clear(),
+                flag if flag.starts_with('-') => {
+                    bail!("unknown option {flag}; use WORD…, --core, --remaining, --skip WORD, --exact or --list")
+                }
                 word => words.push(word),
             }
         }
         for word in &words {
             let exists = scenarios.iter().any(|scenario| matches(scenario.name, word));
-            ensure!(exists || is_one_of_many_targets(), "no scenario matches {word:?}; `--list` shows their names");
+            ensure!(
+                exists || is_one_of_many_targets(),
+                "no selected scenario matches {word:?}; `--list` shows their names"
+            );
         }
         scenarios.retain(|scenario| words.is_empty() || words.iter().any(|word| matches(scenario.name, word)));
         ensure!(!scenarios.is_empty() || is_one_of_many_targets(), "the options leave no scenario to run");

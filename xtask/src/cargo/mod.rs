@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 pub(crate) use report::Report;
 use report::TestSummary;
 use xebec_integration_tests::artifacts::{without_cargo_env, workspace};
+use xebec_integration_tests::command;
 
 /// Makes tests rewrite their expected output.
 pub(crate) const UPDATE_EXPECT: [(&str, &str); 1] = [("UPDATE_EXPECT", "1")];
@@ -107,6 +108,9 @@ fn run_tests(name: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Re
         }
         child.wait().context("wait for cargo")
     });
+    if outcomes.skipped() > 0 {
+        eprintln!("── {name}: {} SKIPPED, entirely or in part", outcomes.skipped());
+    }
     result.map_err(|error| anyhow!("{error:#}{}", outcomes.failures()))?;
     Ok(outcomes)
 }
@@ -120,6 +124,8 @@ fn timed(name: &str, arguments: &[&str], run: impl FnOnce(Command) -> Result<Exi
     let started = Instant::now();
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     without_cargo_env(&mut cargo).args(arguments).current_dir(workspace());
+    // Tests run `ip` and `nft`, whose directories `su` leaves out of the PATH.
+    cargo.envs(command::search_path().map(|path| ("PATH", path)));
     let status = run(cargo)?;
     ensure!(status.success(), "{name} failed ({status}); rerun it with `cargo {}`", arguments.join(" "));
     eprintln!("── {name}: ok, {:.0} s", started.elapsed().as_secs_f64());

@@ -89,6 +89,10 @@ impl TestSummary {
         self.passed > 0
     }
 
+    pub(crate) fn skipped(&self) -> usize {
+        self.skipped.len()
+    }
+
     pub(crate) fn into_report(self) -> Report {
         let counted_as_passed = self.skipped.keys().filter(|test| !self.ignored.contains(*test)).count();
         Report { passed: self.passed.saturating_sub(counted_as_passed), skipped: self.skipped }

@@ -57,7 +57,7 @@ fn directory() -> PathBuf {
 fn lock_and_clear() -> Result<File> {
     // Locking a directory leaves no file that the next user could not open.
     let lock = File::open(workspace()).context("open the workspace")?;
-    lock.try_lock().context("`cargo xtask up` is still running in this clone; stop it first")?;
+    lock.try_lock().ok().context("`cargo xtask up` is still running in this clone; stop it first")?;
     clear()?;
     Ok(lock)
 }

@@ -32,6 +32,10 @@ const CHECK_REQUESTS: usize = 24;
 /// stops immediately.
 pub(crate) fn run(profile: Profile, yes: bool, once: bool) -> Result<()> {
     if let Some(missing) = setup::for_pods(yes)? {
+        ensure!(
+            !(once && artifacts::in_ci()),
+            "with CI=true, --once must reach the shop, but this machine lacks {missing}"
+        );
         return masters_only::run(profile, missing, once);
     }
     let progress = Progress::start();

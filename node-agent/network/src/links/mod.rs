@@ -337,12 +337,17 @@ mod tests {
     use std::process::Command;
 
     use nix::sched::{CloneFlags, unshare};
+    use xebec_test_support::machine::Need;
+    use xebec_test_support::skip;
 
     use super::*;
 
     /// Uses real kernel notifications, in a separate network namespace. The agent's device has index 70.
     #[test]
     fn only_changes_of_the_agents_devices_and_of_addresses_start_a_repair() {
+        if skip::unless(Need::Networks) {
+            return;
+        }
         let test = std::thread::spawn(|| {
             unshare(CloneFlags::CLONE_NEWNET).expect("network namespaces need root");
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

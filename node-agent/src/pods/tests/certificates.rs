@@ -10,7 +10,8 @@ use xebec_model::KindDescriptor;
 use xebec_model::kinds::POD_CERTIFICATE_REQUEST;
 use xebec_node_client::{CallError, Objects};
 use xebec_node_plan::pod::observed::{Observed, Preparation};
-use xebec_test_support::wait;
+use xebec_test_support::machine::Need;
+use xebec_test_support::{skip, wait};
 
 use super::fixture::{NodeFixture, TEST_TIMEOUT, pod};
 use crate::containerd::fake::FakeRuntime;
@@ -66,6 +67,9 @@ async fn with_pod(directory: &tempfile::TempDir) -> NodeFixture {
 
 #[tokio::test]
 async fn pod_starts_with_its_certificate_and_it_is_renewed_in_time() {
+    if skip::unless(Need::Mounts) {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let fixture = with_pod(&directory).await;
     let read = |name: &str| std::fs::read_to_string(fixture.node.layout.pod("p").join("volumes/v").join(name)).unwrap();
@@ -91,6 +95,9 @@ async fn pod_starts_with_its_certificate_and_it_is_renewed_in_time() {
 
 #[tokio::test]
 async fn denied_certificate_request_is_retried_while_the_pod_waits() {
+    if skip::unless(Need::Mounts) {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let fixture = with_pod(&directory).await;
     fixture.signer.respond(0, json!({"conditions": [{"type": "Denied", "status": "True", "reason": "Closed"}]})).await;

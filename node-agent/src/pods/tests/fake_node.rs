@@ -1,4 +1,4 @@
-//! Tests whole pods on the fake runtime. They use the host network, so no privileges are needed.
+//! Tests whole pods on the fake runtime. They use the host network, so only in-memory volumes need privileges.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use xebec_node_plan::pod::observed::{Observed, Preparation};
 use xebec_proto::v1::{ProbeKind, Reference};
-use xebec_test_support::wait;
+use xebec_test_support::machine::Need;
+use xebec_test_support::{skip, wait};
 
 use super::fakes::{FakeTokenIssuer, StallingTokenIssuer};
 use super::fixture::{NodeFixture, TEST_TIMEOUT, deleted, pod};
@@ -328,6 +329,9 @@ async fn containers_get_service_variables_even_if_services_sync_late() {
 
 #[tokio::test]
 async fn stalled_token_requests_block_neither_restarts_nor_deletion() {
+    if skip::unless(Need::Mounts) {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new(&["busybox"]));
     let masters = Arc::new(StallingTokenIssuer::after(1));
