@@ -41,10 +41,10 @@ jobs:
           echo "VERSION=$version" >>"$GITHUB_ENV"
       - name: Take the release notes from the changelog
         run: |
-          mkdir -p target/dist/files
+          mkdir -p target/publish/files
           awk -v version="$VERSION" '/^## / { inside = ($2 == version); next } inside' CHANGELOG.md |
-            sed -E "s#\]\((docs/|[A-Z]+\.md)#]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1#g" >target/dist/notes.md
-          if ! grep -q . target/dist/notes.md; then
+            sed -E "s#\]\((docs/|[A-Z]+\.md)#]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1#g" >target/publish/notes.md
+          if ! grep -q . target/publish/notes.md; then
             echo "::error::CHANGELOG.md has no section for $VERSION"
             exit 1
           fi
@@ -57,18 +57,18 @@ jobs:
         with:
           file: Cargo.lock
           format: spdx-json
-          output-file: target/dist/files/xebec-${{ env.VERSION }}.spdx.json
+          output-file: target/publish/files/xebec-${{ env.VERSION }}.spdx.json
           upload-artifact: false
           upload-release-assets: false
       - name: Collect the files and their checksums
         run: |
-          cp install.sh target/package/{*.deb,*.tar.gz,SHA256SUMS} target/dist/files
-          cd target/dist/files
+          cp install.sh target/package/{*.deb,*.tar.gz,SHA256SUMS} target/publish/files
+          cd target/publish/files
           sha256sum install.sh "xebec-$VERSION.spdx.json" >>SHA256SUMS
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: release
-          path: target/dist
+          path: target/publish
           if-no-files-found: error
 
   publish:

@@ -23,6 +23,8 @@ pub enum Profile {
 /// The environment variable that names a prebuilt binary for the scenarios to test.
 pub const BINARY_VARIABLE: &str = "XEBEC_TEST_BINARY";
 
+/// The profile of published packages. It takes the place of `--release`.
+const DIST: &str = "--profile=dist";
 const DEV_BUILD: [&str; 4] = ["build", "--workspace", "--bin", "xebec"];
 
 /// The built binaries.
@@ -107,11 +109,16 @@ pub fn release_build(target: Option<&str>) -> Result<PathBuf> {
     )
 }
 
-/// Builds the release `xebec` with `cargo zigbuild`, which links against the C library version in the target, as in
+/// Builds `xebec` for this machine, optimised as in the published packages.
+pub fn dist_build() -> Result<PathBuf> {
+    cargo(Profile::Release, &["build", DIST, "--package", "xebec", "--bin", "xebec"], &[])
+}
+
+/// Builds the published `xebec` with `cargo zigbuild`, which links against the C library version in the target, as in
 /// `x86_64-unknown-linux-gnu.2.31`.
 pub fn release_zigbuild(mut zigbuild: Command, target: &str) -> Result<PathBuf> {
     zigbuild.current_dir(workspace());
-    let arguments = ["zigbuild", "--package", "xebec", "--bin", "xebec", "--target", target];
+    let arguments = ["zigbuild", DIST, "--package", "xebec", "--bin", "xebec", "--target", target];
     last_executable(run_cargo(zigbuild, Profile::Release, &arguments, &[])?)
 }
 
@@ -132,7 +139,7 @@ fn last_executable(mut binaries: Vec<PathBuf>) -> Result<PathBuf> {
 
 /// Runs cargo and returns the executables that it built.
 fn run_cargo(mut command: Command, profile: Profile, arguments: &[&str], rest: &[&str]) -> Result<Vec<PathBuf>> {
-    let release = (profile == Profile::Release).then_some("--release");
+    let release = (profile == Profile::Release && !arguments.contains(&DIST)).then_some("--release");
     let output = without_cargo_env(&mut command)
         .args(arguments)
         .args(release)

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::Message;
 use clap::{Args, Subcommand};
-use xebec_integration_tests::artifacts::{release_build, workspace};
+use xebec_integration_tests::artifacts::{dist_build, workspace};
 use xebec_integration_tests::binaries::peers;
 use xebec_integration_tests::binaries::peers::{Kwok, Peers};
 
@@ -222,7 +222,7 @@ fn busy(options: &BusyOptions) -> Result<()> {
 fn node(options: &NodeOptions) -> Result<()> {
     setup::run(options.yes)?;
     // Memory is measured on the binary that users run.
-    let xebec = format!("--xebec={}", release_build(None)?.display());
+    let xebec = format!("--xebec={}", dist_build()?.display());
     let arguments = std::iter::once(xebec).chain(options.options.iter().cloned());
     compare("xebec-bench-node", &["--package", "xebec-bench"], arguments)
 }

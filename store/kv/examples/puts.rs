@@ -2,8 +2,8 @@
 //! a clone of the previous state, as a member does.
 //!
 //! On a busy machine, instruction counts are more reliable than time. Run
-//! `cargo build --release -p xebec-kv --example puts`, then `valgrind --tool=callgrind --toggle-collect='puts::apply'
-//! target/release/examples/puts 20000`, and again with 40000. The difference is the cost of 20,000 puts.
+//! `cargo build --profile dist -p xebec-kv --example puts`, then `valgrind --tool=callgrind --toggle-collect='puts::apply'
+//! target/dist/examples/puts 20000`, and again with 40000. The difference is the cost of 20,000 puts.
 
 #![allow(clippy::print_stdout, reason = "a command-line benchmark prints its result")]
 

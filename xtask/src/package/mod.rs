@@ -28,8 +28,8 @@ use platform::Platform;
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Build only for this target, with the compiler, linker and C library installed for it; `host-tuple` selects this
-    /// machine [default: x86-64 and arm64, for glibc 2.31 and newer]
+    /// Build only for this target, with the quicker `release` profile and the compiler, linker and C library installed
+    /// for it; `host-tuple` selects this machine [default: x86-64 and arm64, for glibc 2.31 and newer]
     #[arg(long, value_name = "TRIPLE")]
     target: Option<String>,
     /// Build only for this machine's architecture, in the same way as for a release
@@ -68,10 +68,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut host_binary = if runs_here { None } else { Some(release_build(None)?) };
     let (sums_path, mut sums) = (dir.join("SHA256SUMS"), String::new());
     for recipe in &recipes {
-        eprintln!(
-            "── build for {}: takes minutes, and the final link-time optimisation prints nothing",
-            recipe.platform.0
-        );
+        eprintln!("── build for {}: takes minutes, and the last crates print nothing for long", recipe.platform.0);
         let binary = recipe.build()?;
         let host_binary = host_binary.get_or_insert_with(|| binary.clone());
         for (name, bytes) in pack(recipe.platform, &binary, host_binary, &dir)? {
