@@ -2,12 +2,13 @@
 
 use anyhow::Result;
 use xebec_integration_tests::console::{ConsoleTools, REQUIREMENT};
-use xebec_integration_tests::skip;
 
-pub(crate) fn check() -> Result<()> {
+use crate::cargo::Report;
+
+pub(crate) fn check() -> Result<Report> {
     eprintln!("── console: format, types, lints, bundle, unit tests");
     match ConsoleTools::find()? {
-        Some(tools) => tools.run("check"),
-        None => skip::named("console", REQUIREMENT),
+        Some(tools) => tools.run("check").map(|()| Report::default()),
+        None => Report::skip("console", REQUIREMENT),
     }
 }

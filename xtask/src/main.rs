@@ -7,11 +7,11 @@
 mod cargo;
 mod checksum;
 mod codegen;
-mod console;
 mod fuzz;
 mod setup;
 mod tidy;
 
+mod console;
 mod tools;
 mod up;
 
@@ -187,7 +187,7 @@ fn run(command: Command) -> Result<()> {
         Command::Down => up::down(),
         Command::Check(options) => check::run(&options),
         Command::Test(options) => tiers::test(&options),
-        Command::Lint => tiers::lint(),
+        Command::Lint => tiers::lint().map(drop),
         Command::Verify { runtimes, no_runtimes, fuzz } => {
             tiers::all()?;
             let on_other_runtimes = match (runtimes, no_runtimes) {

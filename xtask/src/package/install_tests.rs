@@ -23,6 +23,7 @@ const SCRIPT: &str = include_str!("../../../install.sh");
 const VERSION: &str = "7.8.9";
 const AMD64: Platform = Platform("amd64");
 const ARM64: Platform = Platform("arm64");
+const CURL: Need = Need::Program("curl");
 const TOOLS: [&str; 11] = ["chmod", "cp", "curl", "grep", "gzip", "mkdir", "mktemp", "mv", "rm", "sha256sum", "tar"];
 const FAKES: [(&str, &str); 4] =
     [("apt-get", "fake-apt-get"), ("dpkg", "fake-apt-get"), ("id", "fake-id"), ("uname", "fake-uname")];
@@ -159,6 +160,9 @@ fn assert_failed(output: &Output, message: &str) {
 
 #[test]
 fn machine_with_apt_gets_the_package_of_its_architecture() {
+    if skip::unless(CURL) {
+        return;
+    }
     let release = release(0);
     let sandbox = Sandbox::new("package", release.clone());
     for (architecture, platform) in [("x86_64", AMD64), ("aarch64", ARM64)] {
@@ -170,6 +174,9 @@ fn machine_with_apt_gets_the_package_of_its_architecture() {
 
 #[test]
 fn prefix_gets_the_binary_of_the_machines_architecture() {
+    if skip::unless(CURL) {
+        return;
+    }
     let sandbox = Sandbox::new("archive", release(0));
     for (architecture, platform) in [("x86_64", AMD64), ("aarch64", ARM64)] {
         assert_installed(&sandbox.install_archive(&[("FAKE_ARCHITECTURE", architecture)]));
@@ -181,6 +188,9 @@ fn prefix_gets_the_binary_of_the_machines_architecture() {
 
 #[test]
 fn machine_without_apt_selects_the_archive() {
+    if skip::unless(CURL) {
+        return;
+    }
     // Without its archive the script stops before it could write to the default prefix.
     let mut release = release(0);
     let name = archive::name(VERSION, AMD64);
@@ -192,7 +202,7 @@ fn machine_without_apt_selects_the_archive() {
 
 #[test]
 fn wget_is_used_without_curl() {
-    if skip::unless(Need::Program("busybox")) {
+    if skip::unless(CURL) || skip::unless(Need::Program("busybox")) {
         return;
     }
     let sandbox = Sandbox::new("wget", release(0));
@@ -204,6 +214,9 @@ fn wget_is_used_without_curl() {
 
 #[test]
 fn wrong_checksum_installs_nothing() {
+    if skip::unless(CURL) {
+        return;
+    }
     let mut tampered = release(0);
     tampered.insert("SHA256SUMS".to_owned(), release(1)["SHA256SUMS"].clone());
     Sandbox::new("checksum", tampered).assert_refused(&[], "wrong checksum");
@@ -211,6 +224,9 @@ fn wrong_checksum_installs_nothing() {
 
 #[test]
 fn missing_file_installs_nothing() {
+    if skip::unless(CURL) {
+        return;
+    }
     let mut only_sums = release(0);
     only_sums.retain(|name, _| name == "SHA256SUMS");
     Sandbox::new("no-file", only_sums).assert_refused(&[], "cannot download");
@@ -219,6 +235,9 @@ fn missing_file_installs_nothing() {
 
 #[test]
 fn checksums_must_list_exactly_one_file_for_the_machine() {
+    if skip::unless(CURL) {
+        return;
+    }
     let mut release = release(0);
     let twice = release["SHA256SUMS"].repeat(2);
     release.insert("SHA256SUMS".to_owned(), twice);
@@ -229,12 +248,18 @@ fn checksums_must_list_exactly_one_file_for_the_machine() {
 
 #[test]
 fn unknown_architecture_installs_nothing() {
+    if skip::unless(CURL) {
+        return;
+    }
     let sandbox = Sandbox::new("architecture", release(0));
     sandbox.assert_refused(&[("FAKE_ARCHITECTURE", "mips")], "no release for the architecture mips");
 }
 
 #[test]
 fn package_needs_root_and_a_failure_of_apt_is_reported() {
+    if skip::unless(CURL) {
+        return;
+    }
     let sandbox = Sandbox::new("apt", release(0));
     assert_failed(&sandbox.install_package(&[("FAKE_UID", "1000")]), "needs root");
     assert_failed(&sandbox.install_package(&[("FAKE_APT_STATUS", "100")]), "apt-get could not install");
@@ -242,6 +267,9 @@ fn package_needs_root_and_a_failure_of_apt_is_reported() {
 
 #[test]
 fn broken_binary_does_not_replace_the_installed_binary() {
+    if skip::unless(CURL) {
+        return;
+    }
     let sandbox = Sandbox::new("broken", release(1));
     fs::write(sandbox.root.join("prefix/bin/xebec"), "old").unwrap();
     assert_failed(&sandbox.install_archive(&[]), "does not run on this machine");
@@ -251,6 +279,9 @@ fn broken_binary_does_not_replace_the_installed_binary() {
 
 #[test]
 fn truncated_script_does_nothing() {
+    if skip::unless(CURL) {
+        return;
+    }
     let sandbox = Sandbox::new("truncated", release(0));
     let last_brace = SCRIPT.rfind('}').unwrap();
     for length in (0..last_brace).step_by(500).chain(last_brace - 25..=last_brace) {

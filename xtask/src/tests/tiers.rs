@@ -8,6 +8,7 @@ use std::thread;
 use anyhow::{Context, Result};
 use cargo_metadata::Package;
 use clap::Args;
+use xebec_integration_tests::machine::Need;
 use xebec_integration_tests::wait;
 
 use crate::cargo::Report;
@@ -20,7 +21,7 @@ const LEFT_OUT_OF_CORE: &str = "
   cargo xtask lint              format, clippy, project rules, licences, the manual, the console's checks
   cargo xtask test --remaining  the other scenarios, the store's simulation, sign-in with a browser";
 const LEFT_OUT_OF_CI: &str = "
-  cargo xtask test --all        everything, also compiled clients, rustdoc and the tests of the benchmarks";
+  cargo xtask test --all        everything, also compiled clients, long outages, rustdoc and the tests of the benchmarks";
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -30,7 +31,7 @@ pub(crate) struct Options {
     /// Instead, run the other tests of CI: the other scenarios, the store's simulation, and sign-in with a browser
     #[arg(long)]
     remaining: bool,
-    /// Run everything: also the lints, the remaining tests, compiled clients, rustdoc and the tests of the benchmarks
+    /// Run everything: also the lints, the remaining tests, compiled clients, long outages, rustdoc and the tests of the benchmarks
     #[arg(long, conflicts_with = "remaining")]
     all: bool,
 }
@@ -47,14 +48,15 @@ pub(crate) fn test(options: &Options) -> Result<()> {
 }
 
 /// Runs the checks that execute no Rust test, cheapest first.
-pub(crate) fn lint() -> Result<()> {
+pub(crate) fn lint() -> Result<Report> {
     cargo::step("format", &["fmt", "--all", "--check"])?;
     tidy::run()?;
     deny::run()?;
     book::run()?;
-    console::check()?;
+    let report = console::check()?;
     cargo::lints()?;
-    cargo::product_lints()
+    cargo::product_lints()?;
+    Ok(report)
 }
 
 fn core() -> Result<Report> {
@@ -78,16 +80,25 @@ fn remaining(scenario_options: &[&str]) -> Result<Report> {
 pub(crate) fn all() -> Result<()> {
     let members = tests::members()?;
     let crates: Vec<&Package> = members.iter().collect();
+    let build_clients = || {
+        // Only scenarios use them.
+        if Need::Pods.is_met() {
+            setup::clients()?;
+        }
+        Ok(Report::default())
+    };
+    let check = || {
+        let report = lint()?;
+        cargo::documentation()?;
+        tests::build(&crates)?;
+        anyhow::Ok(report)
+    };
     // The last crates of each build leave a core to the clients.
-    let [clients, checked] = concurrently(setup::clients, || {
-        lint()
-            .and_then(|()| cargo::documentation())
-            .and_then(|()| tests::build(&crates))
-            .inspect_err(|_| wait::interrupt())
-    });
-    checked.and(clients)?;
+    let [clients, checked] = concurrently(build_clients, || check().inspect_err(|_| wait::interrupt()));
+    let checked = checked?;
+    clients?;
     let [pods, others] = concurrently(tests::pods, || tests::run_for_crates(&crates));
-    print(&Report::combine([pods, others, remaining(&[])])?.to_string())
+    print(&Report::combine([Ok(checked), pods, others, remaining(&[])])?.to_string())
 }
 
 /// Runs `background` on a thread of its own.

@@ -93,6 +93,8 @@ impl Helm {
         kubectl.run(&wait_for_deletion)?;
         expect_kubectl_output(kubectl, "get deployments,secrets,pods,services -l app=kiosk -o name", "")?;
         // helm does not delete CRDs.
+        kubectl.run(&["get", "crd", "anchors.helm.example.com"])?;
+        ensure!(kubectl.run(&["get", "crds"])?.contains("anchors.helm.example.com"), "the CRD is not listed");
         kubectl.run(&["delete", "crd", "anchors.helm.example.com"]).map(drop)
     }
 }

@@ -30,7 +30,7 @@ fn has_native_mark_match(fixture: &Fixture) -> bool {
 
 #[test]
 fn pods_pass_a_rejecting_firewall_that_is_saved_and_restored() {
-    let Some(fixture) = Fixture::new("wa") else { return };
+    let Some(fixture) = Fixture::with_iptables("wa") else { return };
     fixture.shell(
         1,
         "iptables -A INPUT -m comment --comment last -j REJECT --reject-with icmp-host-prohibited
@@ -50,7 +50,7 @@ fn pods_pass_a_rejecting_firewall_that_is_saved_and_restored() {
 
 #[test]
 fn mark_rules_of_earlier_releases_are_repaired() {
-    let Some(fixture) = Fixture::new("wb") else { return };
+    let Some(fixture) = Fixture::with_iptables("wb") else { return };
     fixture.shell(1, "iptables -P INPUT DROP; iptables -A INPUT -m comment --comment 'xebec: node' -j ACCEPT");
     fixture.load_rules(1, r#"add rule ip filter INPUT meta mark 0x78640000 counter accept comment "xebec: node""#);
     let (nodes, pods) = start(&fixture);
@@ -61,7 +61,7 @@ fn mark_rules_of_earlier_releases_are_repaired() {
 
 #[test]
 fn explicit_denial_through_a_shared_chain_still_applies() {
-    let Some(fixture) = Fixture::new("wc") else { return };
+    let Some(fixture) = Fixture::with_iptables("wc") else { return };
     fixture.shell(
         1,
         "iptables -N DENY; iptables -A DENY -j LOG; iptables -A DENY -j REJECT; iptables -A INPUT -j DENY
@@ -74,7 +74,7 @@ fn explicit_denial_through_a_shared_chain_still_applies() {
 
 #[test]
 fn overlay_passes_the_zone_of_the_node_interface() {
-    let Some(fixture) = Fixture::new("wd") else { return };
+    let Some(fixture) = Fixture::with_iptables("wd") else { return };
     fixture.shell(
         1,
         "iptables -N ZONE; iptables -A ZONE -p tcp --dport 22 -j ACCEPT; iptables -A ZONE -j REJECT

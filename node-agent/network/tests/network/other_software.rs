@@ -15,7 +15,7 @@ fn repairs_after_a_full_check(fixture: &Fixture, n1: &Node) -> Vec<String> {
 
 #[test]
 fn port_that_another_program_forwards_keeps_the_client_address() {
-    let Some(fixture) = Fixture::new("oa") else { return };
+    let Some(fixture) = Fixture::with_iptables("oa") else { return };
     let [n1, n2] = [1, 2].map(|number| Node::start(&fixture, number));
     let mut external = service("external", "10.43.0.10:80", &["172.17.0.2:8080"]);
     set_node_port(&mut external, 30080);
