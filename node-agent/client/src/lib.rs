@@ -26,6 +26,7 @@ mod event_budget;
 mod isolation;
 mod outbox;
 mod requested_usage;
+mod sync_progress;
 mod token_rotation;
 
 mod finder;
@@ -59,6 +60,7 @@ pub use outbox::ProgrammedNetwork;
 pub use requested_usage::RequestedUsage;
 pub use review::{IdentityReview, review_identity};
 pub use supervisor::{Link, LinkGuard};
+pub use sync_progress::SyncProgress;
 pub use token_client::{GrantedToken, PodTokenRequest, TokenError, TokenIssuer};
 pub use token_rotation::TokenKeyWatch;
 pub use uplink::Uplink;

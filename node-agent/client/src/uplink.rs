@@ -18,6 +18,7 @@ use xebec_proto::v1::{
 use super::RequestedUsage;
 use super::event_budget::EventBudget;
 use super::outbox::{Outbox, ProgrammedNetwork};
+use super::sync_progress::SyncProgress;
 use super::token_rotation::{TokenKeyWatch, TokenRotation};
 
 /// Sends this node's reports to the masters. Anything that a master has not confirmed by a later state is sent again on
@@ -29,6 +30,7 @@ pub struct Uplink {
     changed: watch::Sender<()>,
     requested_usage: watch::Sender<RequestedUsage>,
     has_reached_master: Arc<AtomicBool>,
+    sync_progress: SyncProgress,
     pub(crate) token_rotation: TokenRotation,
 }
 
@@ -40,6 +42,7 @@ impl Default for Uplink {
             changed: watch::Sender::new(()),
             requested_usage: watch::Sender::default(),
             has_reached_master: Arc::default(),
+            sync_progress: SyncProgress::default(),
             token_rotation: TokenRotation::default(),
         }
     }
@@ -49,6 +52,10 @@ impl Uplink {
     /// Creates an empty uplink. It is independent of the lifetime of sessions.
     pub fn new() -> Uplink {
         Uplink::default()
+    }
+
+    pub fn sync_progress(&self) -> &SyncProgress {
+        &self.sync_progress
     }
 
     /// Reports a pod's status. Conditions of types that are not in `status` are left unchanged.

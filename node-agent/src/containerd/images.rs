@@ -31,7 +31,7 @@ use super::client::{
     CALL_TIMEOUT, Containerd, TRANSFER_TIMEOUT, call, ignore_not_found, leased, namespaced, status_error,
 };
 use super::content::transfer_timeout;
-use super::layers::{LayerWrite, wait_for_write, write_concurrently};
+use super::layers::{LayerWrite, sync_layer, wait_for_write, write_concurrently};
 use super::runtime::{Image, RuntimeError, StoredContent};
 use crate::image_format::{ArchivedImage, Blob, ImageArchive};
 
@@ -269,9 +269,12 @@ impl Containerd {
         let response =
             call("prepare layer", chain_id, CALL_TIMEOUT, self.snapshots().prepare(leased(prepare, lease))).await?;
         let mut result = match &layer.content {
-            LayerContent::Tar(blob, diff_id) => self.apply(blob, diff_id, response.mounts, lease).await,
+            LayerContent::Tar(blob, diff_id) => self.apply(blob, diff_id, response.mounts.clone(), lease).await,
             LayerContent::Files(artifact) => self.write_files(artifact, &response.mounts).await,
         };
+        if result.is_ok() {
+            result = sync_layer(chain_id, &response.mounts).await;
+        }
         if result.is_ok() {
             let (snapshotter, name, key) = (snapshotter.clone(), chain_id.to_owned(), key.clone());
             let commit = CommitSnapshotRequest { snapshotter, name, key, labels: HashMap::new() };

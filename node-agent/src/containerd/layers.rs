@@ -1,12 +1,16 @@
-//! Writes an image's layers to the content store concurrently.
+//! Writes an image's layers to the content store concurrently, and makes unpacked layers durable.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::sync::Arc;
 
+use containerd_client::types::Mount;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 use xebec_proto::task;
 
+use super::client::TRANSFER_TIMEOUT;
+use super::options::layers;
 use super::runtime::RuntimeError;
 use crate::image_format::Blob;
 
@@ -36,6 +40,21 @@ where
 /// Waits until a layer is stored.
 pub(super) async fn wait_for_write(writing: LayerWrite) -> Result<(), RuntimeError> {
     writing.await.unwrap_or_else(|error| Err(RuntimeError::Invalid(format!("cannot store a layer: {error}"))))
+}
+
+/// Flushes an unpacked layer to disk. containerd syncs only its record of the layer, so a power cut would leave empty
+/// files in an image that counts as complete. containerd 1.6 ignores the request's own `sync_fs`.
+pub(super) async fn sync_layer(chain_id: &str, snapshot: &[Mount]) -> Result<(), RuntimeError> {
+    // A snapshot on a block device has no directory, and was flushed when it was unmounted.
+    let Some(path) = layers(snapshot).into_iter().next().filter(|path| path.is_dir()) else { return Ok(()) };
+    let sync = task::spawn_blocking(move || {
+        let synced = File::open(&path).and_then(|directory| Ok(rustix::fs::syncfs(directory)?));
+        synced.map_err(|source| RuntimeError::Io { operation: "sync", path, source })
+    });
+    match tokio::time::timeout(TRANSFER_TIMEOUT, sync).await {
+        Ok(Ok(synced)) => synced,
+        Ok(Err(_)) | Err(_) => Err(RuntimeError::Timeout { operation: "sync layer", object: chain_id.to_owned() }),
+    }
 }
 
 #[cfg(test)]

@@ -38,7 +38,9 @@ impl SignalMeter {
         let uid = view.desired.borrow().pod.metadata.uid.clone().unwrap_or_default();
         let cgroup = self.cgroups.pod(&uid);
         match signal {
-            Signal::Memory | Signal::PodMemory => self.cgroups.usage(&cgroup).map_or(0, |usage| usage.memory_bytes),
+            Signal::Memory | Signal::PodMemory => {
+                self.cgroups.usage(&cgroup).map_or(0, |usage| usage.unreclaimable_bytes())
+            }
             Signal::Processes => self.cgroups.processes(&cgroup),
             Signal::Disk => self.disk.measure(view).await.total().bytes,
             Signal::Inodes => self.disk.measure(view).await.total().files,

@@ -8,6 +8,7 @@
 pub(crate) mod image_gc;
 mod measure;
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use xebec_node_host::clock::now;
 use xebec_node_plan::pod::observed::Preparation;
+use xebec_node_plan::resources::eviction::disk::DiskShortage;
 use xebec_node_plan::resources::eviction::policy::EvictionPolicy;
 use xebec_node_plan::resources::eviction::pressure::PressureConditions;
 use xebec_node_plan::resources::eviction::rank::{EvictionCandidate, select_victim};
@@ -51,12 +53,22 @@ pub(crate) struct Evictor {
     /// Time of the last eviction. Initially the start time, because the previous agent may have just evicted a pod.
     last_eviction: Mutex<Instant>,
     shortages: Mutex<Shortages>,
+    disk_shortages: Mutex<BTreeMap<Signal, DiskShortage>>,
 }
 
 impl Evictor {
     pub(crate) fn new(policy: EvictionPolicy, meter: SignalMeter, pods: Pods, images: ImageGc) -> Evictor {
         let (pressures, last_eviction) = (watch::Sender::default(), Mutex::new(Instant::now()));
-        Evictor { policy, meter, pods, images, pressures, last_eviction, shortages: Mutex::default() }
+        Evictor {
+            policy,
+            meter,
+            pods,
+            images,
+            pressures,
+            last_eviction,
+            shortages: Mutex::default(),
+            disk_shortages: Mutex::default(),
+        }
     }
 
     /// Subscribes to the node's pressure conditions.
@@ -99,6 +111,8 @@ impl Evictor {
         self.enforce_storage_limits().await;
         let mut shortages = self.current_shortages();
         shortages.retain(|shortage| shortage.is_due && DISK_SIGNALS.contains(&shortage.signal));
+        let persists = |signal: &Signal, _: &mut DiskShortage| shortages.iter().any(|other| other.signal == *signal);
+        self.disk_shortages.lock().expect("the shortages lock is not poisoned").retain(persists);
         if !shortages.is_empty() {
             let disk = shortages.iter().filter(|shortage| shortage.signal == Signal::Disk);
             self.images.ensure_free_space(disk.map(|shortage| shortage.wanted).max().unwrap_or(0)).await;
@@ -140,9 +154,11 @@ impl Evictor {
             let is_reported = self.pressures.borrow().has_propagated(shortage.signal, now());
             shortage.is_due && signals.contains(&shortage.signal) && is_reported
         };
-        if let Some(shortage) =
-            shortages.iter().find(requires_eviction).filter(|shortage| self.may_evict_next_pod(shortage.grace))
-        {
+        // A shortage that no eviction relieves must not hide the next one.
+        for shortage in shortages.iter().filter(requires_eviction) {
+            if !self.may_evict_next_pod(shortage.grace) {
+                return;
+            }
             self.evict_top_ranked_pod(shortage).await;
         }
     }
@@ -156,7 +172,13 @@ impl Evictor {
             let used = self.meter.pod_usage(&view, shortage.signal).await;
             candidates.extend(EvictionCandidate::new(&uid, desired.spec(), shortage.signal, used));
         }
-        if let Some(pod) = select_victim(candidates, shortage.wanted.saturating_sub(shortage.left)) {
+        let victim = if DISK_SIGNALS.contains(&shortage.signal) {
+            let mut shortages = self.disk_shortages.lock().expect("the shortages lock is not poisoned");
+            shortages.entry(shortage.signal).or_default().select_victim(candidates, shortage)
+        } else {
+            select_victim(candidates, shortage.wanted.saturating_sub(shortage.left))
+        };
+        if let Some(pod) = victim {
             self.evict(&pod.uid, &pod.message(shortage), shortage.grace);
         }
     }

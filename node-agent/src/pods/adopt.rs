@@ -39,9 +39,13 @@ pub enum AdoptError {
 /// Adopts the existing pods, and returns their number.
 pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
     super::orphans::directories(&node.layout)?;
-    let saved = read_all(node, record_boot_id(&node.config.node_name, &node.config.data_dir, &node.uplink));
+    let has_rebooted = record_boot_id(&node.config.node_name, &node.config.data_dir, &node.uplink);
+    let saved = read_all(node, has_rebooted);
     node.network.adopt(&addresses(&saved)).await?;
-    sweep(node, &saved).await?;
+    let mut removed = sweep(node, &saved).await?;
+    removed
+        .retain(|container| has_rebooted || matches!(container.state, TaskState::Running { .. } | TaskState::Stopped));
+    pods.lost_instances.set(removed);
     for (uid, pod) in &saved {
         node.numa.restore(&node.cpus, &node.devices, uid, &pod.observed.places);
     }
@@ -49,7 +53,10 @@ pub async fn adopt(node: &Arc<Node>, pods: &Pods) -> Result<usize, AdoptError> {
     node.promises.send_modify(|allocations| saved.values().for_each(|pod| record_allocation(pod, allocations)));
     node.update_cgroup_shares();
     let count = saved.len();
-    for (_, pod) in saved {
+    // Pods that hold volumes come before those that may be waiting for them.
+    let (set_up, others): (Vec<_>, Vec<_>) =
+        saved.into_values().partition(|pod| pod.observed.volumes == Preparation::Ready);
+    for pod in set_up.into_iter().chain(others) {
         pods.resume(pod);
     }
     Ok(count)
@@ -107,11 +114,13 @@ fn addresses(saved: &BTreeMap<String, SavedPod>) -> Vec<(String, IpAddr)> {
 }
 
 /// Removes containers, mounts, cgroups and FIFOs that belong to no pod. Directories and logs wait for the masters (`orphans`).
-async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(), AdoptError> {
+/// Returns those containers.
+async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<Vec<ContainerInfo>, AdoptError> {
     let known: BTreeSet<String> = saved.values().flat_map(instances).collect();
-    for container in retry_timeouts(|| node.runtime.list()).await? {
+    let mut containers = retry_timeouts(|| node.runtime.list()).await?;
+    for container in &containers {
         if known.contains(&container.id) {
-            restore_assignments(node, &container);
+            restore_assignments(node, container);
         } else if let Err(error) = node.runtime.delete(&container.id).await {
             tracing::warn!(id = %container.id, error = chain(&error), "failed to delete orphaned container");
         }
@@ -127,7 +136,8 @@ async fn sweep(node: &Arc<Node>, saved: &BTreeMap<String, SavedPod>) -> Result<(
         }
     }
     node.logs.sweep(|uid| node.layout.pod(uid).exists());
-    Ok(())
+    containers.retain(|container| !known.contains(&container.id));
+    Ok(containers)
 }
 
 /// Restores a container's device and CPU assignments, unless the machine has rebooted since.

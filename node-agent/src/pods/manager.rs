@@ -25,10 +25,11 @@ use xebec_node_plan::pod::phase::is_terminal;
 use xebec_proto::task::{self, TaskTrackerExt};
 use xebec_proto::v1::{self, Reference};
 
-use super::orphans;
+use super::orphans::{self, LostInstances};
 use super::probe_counts::ProbeCounts;
 use super::repair::{self, RepairRound};
 use super::state::SavedPod;
+use super::volume_holders::VolumeHolders;
 use super::volume_removal::volume_removal_queue;
 use super::worker::{PodWorker, WorkerInputs};
 use crate::node::Node;
@@ -36,6 +37,8 @@ use crate::pods::streams::Streams;
 
 /// How long to wait for static pod manifests, which are read after two polls a second apart.
 const STATIC_PODS_WAIT: Duration = Duration::from_secs(5);
+/// The grace period of a pod that is deleted by force while its node is connected, as with the kubelet.
+const FORCED_GRACE_SECONDS: i64 = 2;
 
 /// A read-only view of a pod.
 #[derive(Clone)]
@@ -54,9 +57,20 @@ struct PodHandle {
     observed: watch::Receiver<Observed>,
     node_events: watch::Sender<Option<PodEvent>>,
     probes: ProbeCounts,
+    /// The pod was deleted while the node was away. Force then only means that the cluster gave up waiting, so the pod
+    /// keeps its grace period.
+    missed_deletion: bool,
 }
 
 impl PodHandle {
+    fn update(&mut self, mut desired: Desired, is_syncing: bool) {
+        self.missed_deletion |= is_syncing && desired.is_terminating() && !self.desired.borrow().is_terminating();
+        if self.missed_deletion {
+            desired.pod.metadata.deletion_grace_period_seconds.take_if(|seconds| *seconds == 0);
+        }
+        self.desired.send_replace(Arc::new(desired));
+    }
+
     fn view(&self) -> PodView {
         PodView { desired: self.desired.subscribe(), observed: self.observed.clone(), probes: self.probes.clone() }
     }
@@ -76,6 +90,8 @@ pub struct Pods {
     stop: CancellationToken,
     tasks: TaskTracker,
     handles: Arc<Mutex<BTreeMap<String, PodHandle>>>,
+    volume_holders: VolumeHolders,
+    pub(super) lost_instances: LostInstances,
 }
 
 impl Pods {
@@ -89,6 +105,8 @@ impl Pods {
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             handles: Arc::default(),
+            volume_holders: VolumeHolders::default(),
+            lost_instances: LostInstances::default(),
         }
     }
 
@@ -98,7 +116,8 @@ impl Pods {
     }
 
     /// Resumes a pod that a previous agent was running.
-    pub fn resume(&self, saved: SavedPod) {
+    pub fn resume(&self, mut saved: SavedPod) {
+        self.lost_instances.record(&saved.pod, &mut saved.observed);
         let references = if saved.observed.file.is_some() { References::default() } else { References::pending() };
         let desired = Desired { pod: saved.pod, removed: false, references };
         self.spawn(0, desired, saved.observed, saved.status);
@@ -143,12 +162,15 @@ impl Pods {
                     references.means_other_nodes = means_other_nodes;
                     self.assign(revision, *pod, references);
                 }
-                Work::PodRemoved(removed) => self.remove(&removed.uid),
+                Work::PodRemoved(removed) => self.remove_by_force(&removed.uid),
                 Work::Reference { reference, .. } => self.update_reference(&reference),
                 Work::RemoveVolume(volume) => removals.add(volume),
                 Work::StorageDrivers(drivers) => self.node.csi.set_driver_specs(&drivers),
                 Work::StorageNoted(noted) => self.node.uplink.acknowledge_storage(noted.generation),
-                Work::Synced { pods, .. } => self.keep_only(&pods),
+                Work::Synced { pods, revision } => {
+                    self.keep_only(&pods);
+                    self.node.uplink.sync_progress().applied(revision);
+                }
                 Work::OpenStream(open, dialer) => streams.serve(open, dialer),
             }
         }
@@ -198,11 +220,12 @@ impl Pods {
         if let Some(handle) = self.lock().get_mut(&uid) {
             if revision >= handle.revision && !handle.desired.borrow().removed {
                 handle.revision = revision;
-                handle.desired.send_replace(Arc::new(desired));
+                handle.update(desired, self.node.uplink.sync_progress().is_syncing());
             }
             return;
         }
-        let mut observed = Observed::default();
+        let mut observed = Observed::from_status(&desired.pod, now());
+        self.lost_instances.record(&desired.pod, &mut observed);
         if let Some(event) = self.admission_rejection(&desired).or_else(|| self.reserve_resources(&desired)) {
             observed.record(desired.spec(), event, now());
         }
@@ -256,6 +279,17 @@ impl Pods {
         }
     }
 
+    fn remove_by_force(&self, uid: &str) {
+        if self.lock().get(uid).is_some_and(|handle| handle.missed_deletion || handle.is_static()) {
+            return self.remove(uid);
+        }
+        self.change(uid, |desired| {
+            let own = desired.spec().termination_grace_period_seconds.unwrap_or(FORCED_GRACE_SECONDS);
+            desired.pod.metadata.deletion_grace_period_seconds = Some(own.min(FORCED_GRACE_SECONDS));
+            desired.removed = true;
+        });
+    }
+
     fn keep_only(&self, pods: &BTreeSet<String>) {
         let removed_uids: Vec<String> = self.lock().keys().filter(|uid| !pods.contains(*uid)).cloned().collect();
         removed_uids.iter().for_each(|uid| self.remove(uid));
@@ -306,11 +340,15 @@ impl Pods {
             images,
             node_events: node_events.subscribe(),
             rounds: self.rounds.subscribe(),
+            volumes: self.volume_holders.register(&uid, desired.subscribe(), view.clone()),
             stop,
         };
         let worker = PodWorker::new(self.node.clone(), inputs, observed, status, published);
         let probes = worker.probes.clone();
-        self.lock().insert(uid.clone(), PodHandle { revision, desired, observed: view, node_events, probes });
+        self.lock().insert(
+            uid.clone(),
+            PodHandle { revision, desired, observed: view, node_events, probes, missed_deletion: false },
+        );
         let (handles, stop, node) = (self.handles.clone(), self.stop.clone(), self.node.clone());
         self.tasks.spawn_boxed(async move {
             worker.run().await;

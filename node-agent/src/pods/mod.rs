@@ -16,6 +16,7 @@ mod repair;
 mod state;
 pub(crate) mod static_pods;
 pub mod streams;
+mod volume_holders;
 mod volume_removal;
 mod worker;
 

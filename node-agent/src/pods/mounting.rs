@@ -15,7 +15,7 @@ use xebec_node_plan::unix_millis::UnixMillis;
 use crate::linux::drift::{Drift, DriftReport};
 use crate::plugins::PluginChanges;
 use crate::steps::volumes::{MountOutcome, failed, mount};
-use crate::steps::{PodContext, nfs};
+use crate::steps::{PodContext, local_disks, nfs};
 use crate::volumes::VolumeError;
 use crate::volumes::csi::{Csi, VolumeSelection};
 
@@ -124,7 +124,7 @@ impl PodVolumeMounter {
         self.is_restoring = true;
         let (pod, tokens, wanted) = (pod.clone(), tokens.clone(), VolumeSelection::Missing);
         self.calls.spawn(async move {
-            match nfs::mount(&pod).await {
+            match nfs::mount(&pod).await.and(local_disks::mount(&pod).await) {
                 Ok(()) => mount(pod, tokens, wanted).await,
                 Err(error) => MountOutcome { wanted, outcome: Err(error) },
             }

@@ -6,14 +6,42 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use k8s_openapi::api::core::v1::Pod;
+use xebec_node_host::clock::now;
 use xebec_node_host::layout::Layout;
+use xebec_node_plan::pod::observed::Observed;
+use xebec_node_plan::pod::phase::is_terminal;
 
-use crate::containerd::RuntimeError;
+use crate::containerd::{ContainerInfo, RuntimeError};
 use crate::linux::removal::remove_tree;
 use crate::logs::LogStore;
 use crate::sandbox::{netns, unpin};
 use crate::volumes::tear_down;
+
+/// Containers that may have run although no saved state lists them. containerd records a container durably before it
+/// starts. Cheap to clone.
+#[derive(Clone, Default)]
+pub(super) struct LostInstances(Arc<Mutex<Vec<ContainerInfo>>>);
+
+impl LostInstances {
+    pub(super) fn set(&self, containers: Vec<ContainerInfo>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = containers;
+    }
+
+    /// Adds a pod's lost instances to its state.
+    pub(super) fn record(&self, pod: &Pod, observed: &mut Observed) {
+        let Some(spec) = pod.spec.as_ref().filter(|_| !is_terminal(pod)) else { return };
+        for container in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            if let Some(owner) =
+                container.owner.as_ref().filter(|owner| pod.metadata.uid.as_ref() == Some(&owner.pod_uid))
+            {
+                observed.record_lost_instance(spec, &owner.container, owner.attempt, &container.id, now());
+            }
+        }
+    }
+}
 
 /// Returns the UIDs of all pods that have a directory. If this fails, nothing may be treated as an orphan.
 pub(super) fn directories(layout: &Layout) -> Result<BTreeSet<String>, RuntimeError> {

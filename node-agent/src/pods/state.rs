@@ -1,8 +1,8 @@
 //! The pod state that is saved to disk, so that the next agent can resume the pod: the pod, its observed state, and its
 //! last status.
 //!
-//! Files are replaced by a rename. They are not synced: after a power failure no container is running, and the masters
-//! send the pods again. Secrets are not saved.
+//! Files are replaced by a rename. Only the result of a finished pod is synced: after a power failure, the masters and
+//! containerd know what else has run. Secrets are not saved.
 
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -61,6 +61,12 @@ impl SavedPod {
         let path = directory.join(STATE_FILE);
         let bytes = std::fs::read(&path).map_err(|source| StateError::Io { path: path.clone(), source })?;
         serde_json::from_slice(&bytes).map_err(|source| StateError::Json { path, source })
+    }
+
+    /// Flushes the state in a pod's directory to disk. Blocking.
+    pub(super) fn sync(directory: &Path) -> io::Result<()> {
+        std::fs::File::open(directory.join(STATE_FILE))?.sync_all()?;
+        std::fs::File::open(directory)?.sync_all()
     }
 
     /// Writes the state to a pod's directory.

@@ -11,6 +11,7 @@ use nix::sys::statvfs::statvfs;
 use tokio_util::sync::CancellationToken;
 use xebec_node_client::Uplink;
 use xebec_node_host::keyed_locks::KeyedLocks;
+use xebec_node_host::layout::Layout;
 use xebec_node_plan::desired::Desired;
 use xebec_node_plan::storage::csi::held_volumes::VolumeId;
 use xebec_node_plan::storage::volumes::{VolumeLocation, claim, location};
@@ -43,18 +44,18 @@ pub struct VolumeMeter {
 impl VolumeMeter {
     /// Measures periodically until the agent stops.
     pub async fn run_with(self, csi: Arc<Csi>, disk: DiskMeter, uplink: Uplink, pods: Pods, stop: CancellationToken) {
-        let local_volumes = disk.layout.local_volumes();
+        let layout = disk.layout.clone();
         let counting = self.ephemeral.clone().run(disk, uplink, pods.clone());
-        tokio::join!(self.measure_loop(&csi, &local_volumes, pods, &stop), stop.run_until_cancelled(counting));
+        tokio::join!(self.measure_loop(&csi, &layout, pods, &stop), stop.run_until_cancelled(counting));
     }
 
-    async fn measure_loop(self, csi: &Csi, local_volumes: &Path, pods: Pods, stop: &CancellationToken) {
+    async fn measure_loop(self, csi: &Csi, layout: &Layout, pods: Pods, stop: &CancellationToken) {
         let mut tick = every(MEASURE_INTERVAL);
         while stop.run_until_cancelled(tick.tick()).await.is_some() {
             let desired_pods: Vec<Arc<Desired>> =
                 pods.views().iter().map(|view| view.desired.borrow().clone()).collect();
             let measurements: Vec<_> =
-                desired_pods.into_iter().map(|desired| self.clone().measure_pod(csi, local_volumes, desired)).collect();
+                desired_pods.into_iter().map(|desired| self.clone().measure_pod(csi, layout, desired)).collect();
             let usages = futures::stream::iter(measurements).buffer_unordered(CONCURRENCY).collect::<BTreeMap<_, _>>();
             let Some(usages) = stop.run_until_cancelled(usages).await else { return };
             *self.lock() = usages;
@@ -70,15 +71,17 @@ impl VolumeMeter {
         self.usages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn measure_pod(self, csi: &Csi, local_volumes: &Path, desired: Arc<Desired>) -> (String, Vec<VolumeUsage>) {
+    async fn measure_pod(self, csi: &Csi, layout: &Layout, desired: Arc<Desired>) -> (String, Vec<VolumeUsage>) {
         let mut usages = Vec::new();
+        let links = layout.pod(desired.pod.metadata.uid.as_deref().unwrap_or_default()).join("volumes");
         for volume in desired.spec().volumes.iter().flatten() {
             let Some(claim) = claim(&desired.pod, volume) else { continue };
             let Some(Ok(location)) = location(&desired.pod, volume, &desired.references) else { continue };
+            // The pod's symlink also leads to a volume that was moved, or that is mounted from a disk.
+            let Ok(path) = std::fs::read_link(links.join(&volume.name)) else { continue };
             let usage = match location {
                 VolumeLocation::Driver { .. } => self.csi_volume_usage(csi, &desired, &claim).await,
-                VolumeLocation::Kept(name) => self.file_system_usage(local_volumes.join(name)).await,
-                VolumeLocation::Local(path) => self.file_system_usage(path).await,
+                VolumeLocation::Kept(_) | VolumeLocation::Local(_) => self.file_system_usage(path).await,
                 // An unresponsive server would block the caller.
                 VolumeLocation::Host(_) | VolumeLocation::Device(_) | VolumeLocation::Nfs(_) => None,
             };

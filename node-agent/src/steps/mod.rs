@@ -7,6 +7,7 @@ pub mod exit;
 pub mod image;
 pub mod image_volumes;
 pub mod init;
+pub(crate) mod local_disks;
 pub mod nfs;
 pub mod probe;
 pub mod release;

@@ -59,7 +59,7 @@ pub async fn unmount(pod: &PodContext) -> Result<(), NfsError> {
     nfs::unmount(&directory(pod)).await
 }
 
-fn directory(pod: &PodContext) -> PathBuf {
+pub(super) fn directory(pod: &PodContext) -> PathBuf {
     pod.node.layout.nfs().join(pod.uid())
 }
 

@@ -22,6 +22,7 @@ use xebec_node_plan::resources::huge_pages;
 use xebec_node_plan::resources::{oom_score_adj, qos_class};
 use xebec_node_plan::sandbox::hosts::{HostnameTooLong, kernel_hostname};
 use xebec_node_plan::sandbox::runtimes::ContainerRunner;
+use xebec_node_plan::storage::access::is_read_only_many;
 use xebec_proto::causes::chain;
 use xebec_proto::task;
 use xebec_proto::token::hex;
@@ -392,6 +393,10 @@ fn fifo_path(pod: &PodContext, container: &Container, attempt: u32, stream: &str
 /// Returns the container's volume mounts, and the pod's standard files where no volume replaces them.
 fn mounts(pod: &PodContext, container: &Container, env: &[(String, String)]) -> Result<Vec<Mount>, StartError> {
     let mut mounts = bind_mounts(&pod.volumes(), pod.desired.spec(), container, env)?;
+    for (mount, requested) in mounts.iter_mut().zip(container.volume_mounts.iter().flatten()) {
+        let volume = pod.desired.spec().volumes.iter().flatten().find(|volume| volume.name == requested.name);
+        mount.read_only |= volume.is_some_and(|volume| is_read_only_many(&pod.desired, volume));
+    }
     let message = termination_log(pod, &container.name);
     create_world_writable(&message).map_err(|source| StartError::File { path: message.clone(), source })?;
     let shared_memory = match pod.desired.spec().host_ipc {

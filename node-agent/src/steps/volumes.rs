@@ -9,7 +9,7 @@ use xebec_node_plan::desired::tokens::{TokenKey, Tokens};
 use xebec_node_plan::pod::event::{PodEvent, Problem};
 use xebec_proto::task;
 
-use super::{PodContext, nfs};
+use super::{PodContext, local_disks, nfs};
 pub use crate::compat::deprecated_steps_volumes_aliases::*;
 use crate::volumes::csi::VolumeSelection;
 use crate::volumes::{self, VolumeError, VolumeRoots};
@@ -49,7 +49,7 @@ pub async fn prepare(pod: &PodContext, tokens: &Tokens) -> PodEvent {
         let roots = VolumeRoots { kept: &volumes_dir, drivers: worker.node.csi.directories(), uid: worker.uid() };
         volumes::prepare(&directory, &roots, &worker.desired, &worker.downward_api_context())
     });
-    match nfs::mount(pod).await.and(prepared.await) {
+    match nfs::mount(pod).await.and(local_disks::mount(pod).await).and(prepared.await) {
         Ok(()) => PodEvent::VolumesReady,
         Err(error) => failed(pod, &error),
     }

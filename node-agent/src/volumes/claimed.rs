@@ -6,35 +6,51 @@
 
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::{Path, PathBuf};
 
 use cap_std::ambient_authority;
 use cap_std::fs::Dir;
-use k8s_openapi::api::core::v1::PodSpec;
+use k8s_openapi::api::core::v1::{PodSpec, Volume};
+use xebec_node_plan::desired::Desired;
+use xebec_node_plan::storage::access::{persistent_volume, takes_fs_group, was_used};
 use xebec_node_plan::storage::volumes::{VolumeLocation, is_plain_name};
 
-use super::{LocalVolumes, VolumeError, VolumeRoots, host_path, ownership, unmount_below};
+use super::{DiskRecord, LocalVolumes, VolumeError, VolumeRoots, host_path, ownership, unmount_below};
 use crate::linux::removal::remove_entry;
 
-/// Creates the symlink from the pod's volume `volume` to the location of its files.
+/// Creates the symlink from the pod's volume `source` to the location of its files.
 pub(super) fn prepare(
     link: &Path,
-    volume: &str,
+    source: &Volume,
     location: &VolumeLocation,
     node: &VolumeRoots<'_>,
-    spec: &PodSpec,
+    desired: &Desired,
 ) -> Result<(), VolumeError> {
+    let volume = &source.name;
     let target = match location {
         VolumeLocation::Kept(name) => {
-            let path = node.kept.join(name);
-            LocalVolumes::new(node.kept).open(name, link.is_symlink()).map_err(io_error("open", &path, volume))?
+            let local = persistent_volume(desired, source).and_then(|volume| volume.spec.as_ref()?.local.as_ref());
+            let path = local.map_or_else(|| node.kept.join(name), |local| PathBuf::from(&local.path));
+            let was_used = link.is_symlink() || was_used(desired, source);
+            LocalVolumes::new(node.kept).open_at(name, &path, was_used).map_err(io_error("open", &path, volume))?
         }
         // The CSI driver has published it there.
         VolumeLocation::Driver { name, is_block } => node.drivers.target(node.uid, name, *is_block),
         VolumeLocation::Device(path) => path.clone(),
+        // Already mounted and linked.
+        VolumeLocation::Local(path) if is_block_device(path) => {
+            std::fs::read_link(link).map_err(io_error("read", link, volume))?
+        }
         VolumeLocation::Local(path) => {
             std::fs::read_dir(path).map_err(io_error("open", path, volume))?;
+            if let Some(name) = persistent_volume(desired, source).and_then(|found| found.metadata.name.as_deref()) {
+                LocalVolumes::new(node.kept).check_moved(name, path).map_err(io_error("open", path, volume))?;
+            }
+            if let Some(record) = persistent_volume(desired, source).and_then(|found| DiskRecord::of(node.kept, found))
+            {
+                record.check_directory(path, was_used(desired, source)).map_err(io_error("open", path, volume))?;
+            }
             path.clone()
         }
         VolumeLocation::Host(source) => {
@@ -45,8 +61,8 @@ pub(super) fn prepare(
         VolumeLocation::Nfs(_) => return Ok(()),
     };
     // `fsGroup` never applies to hostPath volumes. For CSI volumes, whether it applies is decided elsewhere.
-    if matches!(location, VolumeLocation::Kept(_) | VolumeLocation::Local(_)) {
-        apply_fs_group(&target, spec).map_err(io_error("change the group of", &target, volume))?;
+    if matches!(location, VolumeLocation::Kept(_) | VolumeLocation::Local(_)) && takes_fs_group(desired, source) {
+        apply_fs_group(&target, desired.spec()).map_err(io_error("change the group of", &target, volume))?;
     }
     ensure_symlink(link, &target).map_err(io_error("link", link, volume))
 }
@@ -58,7 +74,12 @@ pub(crate) fn apply_fs_group(volume: &Path, spec: &PodSpec) -> io::Result<()> {
     ownership::set_group(volume, group, context.fs_group_change_policy.as_deref() == Some("OnRootMismatch"))
 }
 
-pub(super) fn ensure_symlink(link: &Path, target: &Path) -> io::Result<()> {
+/// Blocking.
+pub(crate) fn is_block_device(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| found.file_type().is_block_device())
+}
+
+pub(crate) fn ensure_symlink(link: &Path, target: &Path) -> io::Result<()> {
     match std::fs::read_link(link) {
         Ok(current) if current == target => return Ok(()),
         Ok(_) => std::fs::remove_file(link)?,
@@ -85,16 +106,22 @@ pub fn remove_local_path_volume(local_path_dir: &Path, name: &str) -> Result<(),
     remove_entry(&parent, OsStr::new(name)).map_err(io_error("remove", &path, name))
 }
 
-pub(super) fn io_error(operation: &'static str, path: &Path, volume: &str) -> impl FnOnce(io::Error) -> VolumeError {
+pub(crate) fn io_error(operation: &'static str, path: &Path, volume: &str) -> impl FnOnce(io::Error) -> VolumeError {
     let (path, volume) = (path.to_owned(), volume.to_owned());
     move |source| VolumeError::Io { volume, operation, path, source }
 }
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::api::core::v1::Pod;
+    use xebec_node_plan::desired::references::References;
     use xebec_node_plan::storage::csi::directories::KubeletDirectories;
 
     use super::*;
+
+    fn desired() -> Desired {
+        Desired { pod: Pod::default(), removed: false, references: References::default() }
+    }
 
     #[test]
     fn removal_is_confined_to_the_local_path_directory() {
@@ -130,7 +157,7 @@ mod tests {
         let location = VolumeLocation::Kept("pvc-1".to_owned());
         let roots = VolumeRoots { kept: &local_path_dir, drivers: &KubeletDirectories::new(node.path()), uid: "u1" };
         for _ in 0..2 {
-            prepare(&pod.join("data"), "data", &location, &roots, &PodSpec::default()).unwrap();
+            prepare(&pod.join("data"), &Volume::default(), &location, &roots, &desired()).unwrap();
         }
         std::fs::write(pod.join("data/file"), "x").unwrap();
         crate::linux::removal::remove_tree(&pod).unwrap();
@@ -142,7 +169,7 @@ mod tests {
         let node = tempfile::tempdir().unwrap();
         let location = VolumeLocation::Local(node.path().join("missing"));
         let roots = VolumeRoots { kept: node.path(), drivers: &KubeletDirectories::new(node.path()), uid: "u1" };
-        let result = prepare(&node.path().join("link"), "data", &location, &roots, &PodSpec::default());
+        let result = prepare(&node.path().join("link"), &Volume::default(), &location, &roots, &desired());
         assert!(matches!(result, Err(VolumeError::Io { operation: "open", .. })), "{result:?}");
         assert!(!node.path().join("missing").exists());
     }

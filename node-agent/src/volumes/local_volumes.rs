@@ -31,9 +31,37 @@ impl LocalVolumes<'_> {
         Ok(())
     }
 
+    /// Returns the directory of a volume whose `spec.local.path` is `named`. That is not the node's own place for it if
+    /// the volume or the agent's data directory was moved.
+    pub(super) fn open_at(&self, name: &str, named: &Path, was_used: bool) -> io::Result<PathBuf> {
+        let own = self.directory.join(name);
+        let was_in_data_directory = named.parent().and_then(Path::file_name) == self.directory.file_name();
+        match (identity(named)?, identity(&own)?) {
+            (Some(_), None) => named.canonicalize(),
+            (Some(first), Some(second)) if first != second => Err(io::Error::other(format!(
+                "the node has a second copy at {}, and either may be outdated: rename the one that is",
+                own.display()
+            ))),
+            (None, _) if !was_in_data_directory => {
+                Err(io::Error::other("the directory is missing: mount its disk, or move the volume's data there"))
+            }
+            _ => self.open(name, was_used),
+        }
+    }
+
+    /// Fails if a volume now names an empty directory while its data is still here.
+    pub(super) fn check_moved(&self, name: &str, named: &Path) -> io::Result<()> {
+        let own = self.directory.join(name);
+        let has_files = |path: &Path| fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some());
+        if has_files(named) || !has_files(&own) {
+            return Ok(());
+        }
+        Err(io::Error::other(format!("it is empty, and the volume's data is still at {}: move it", own.display())))
+    }
+
     /// Returns a volume's directory, and creates it for the first pod. It is world-writable, so that containers can
-    /// write as any user. `was_used` means that the pod itself has used the volume before.
-    pub(super) fn open(&self, name: &str, was_used: bool) -> io::Result<PathBuf> {
+    /// write as any user. `was_used` means that the pod or the cluster knows of an earlier use.
+    fn open(&self, name: &str, was_used: bool) -> io::Result<PathBuf> {
         let path = self.directory.join(name);
         if !path.try_exists()? {
             if was_used || self.records.join(name).try_exists()? {
@@ -92,9 +120,36 @@ impl LocalVolumes<'_> {
     }
 }
 
+/// Returns the device and inode of a directory, or `None` if it does not exist.
+fn identity(path: &Path) -> io::Result<Option<(u64, u64)>> {
+    match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        found => found.map(|found| Some((found.dev(), found.ino()))),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn moved_volume_is_opened_only_where_there_is_no_doubt() {
+        let node = tempfile::tempdir().unwrap();
+        let root = node.path().canonicalize().unwrap();
+        let [storage, own, moved] = ["storage", "storage/v", "disk/v"].map(|path| root.join(path));
+        let open =
+            |path: &Path| LocalVolumes::new(&storage).open_at("v", path, false).map_err(|error| error.to_string());
+        assert_eq!(open(&own), Ok(own.clone()));
+        assert_eq!(open(&root.join("former/storage/v")), Ok(own.clone()), "the data directory was moved");
+        assert!(open(&moved).unwrap_err().contains("is missing"));
+        fs::create_dir_all(&moved).unwrap();
+        assert!(open(&moved).unwrap_err().contains("second copy"));
+        fs::write(own.join("rows"), "").unwrap();
+        LocalVolumes::new(&storage).check_moved("v", &moved).unwrap_err();
+        fs::rename(&own, &moved).unwrap();
+        LocalVolumes::new(&storage).check_moved("v", &moved).unwrap();
+        assert_eq!(open(&moved), Ok(moved.clone()));
+    }
 
     #[test]
     fn nothing_is_created_or_forgotten_while_the_disk_is_missing() {

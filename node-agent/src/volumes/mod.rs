@@ -8,6 +8,7 @@ mod atomic;
 mod claimed;
 pub mod csi;
 mod devices;
+mod disk_record;
 mod env_files;
 mod host_path;
 mod huge_pages;
@@ -23,10 +24,11 @@ mod user_namespaces;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub(crate) use claimed::apply_fs_group;
 pub use claimed::remove_local_path_volume;
+pub(crate) use claimed::{apply_fs_group, ensure_symlink, io_error, is_block_device};
 use csi::CsiError;
 pub use devices::devices;
+pub(crate) use disk_record::DiskRecord;
 pub use env_files::env_files;
 use huge_pages::mount_huge_pages;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
@@ -166,7 +168,7 @@ pub fn prepare(
         let path = directory.join(&volume.name);
         match location(&desired.pod, volume, &desired.references) {
             None => prepare_one(&path, volume, desired, downward_api)?,
-            Some(Ok(location)) => claimed::prepare(&path, &volume.name, &location, node, desired.spec())?,
+            Some(Ok(location)) => claimed::prepare(&path, volume, &location, node, desired)?,
             Some(Err(source)) => return Err(VolumeError::Claim { volume: volume.name.clone(), source }),
         }
     }

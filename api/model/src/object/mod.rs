@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::{Bytes, BytesMut};
 use info::KindInfo;
+use k8s_openapi::api::core::v1::Volume;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -179,6 +180,16 @@ impl Object {
     /// Returns the bytes of a top-level member, such as `spec`.
     pub fn member(&self, name: &str) -> Option<&[u8]> {
         find_member(&self.bytes, name)
+    }
+
+    /// Whether any volume of a pod satisfies `matches`. A pod that cannot be decoded may have any volume.
+    pub fn has_volume(&self, matches: fn(&Volume) -> bool) -> bool {
+        #[derive(Deserialize)]
+        struct Spec {
+            volumes: Option<Vec<Volume>>,
+        }
+        let Ok(pod) = self.decode::<SpecOf<Spec>>() else { return true };
+        pod.spec.and_then(|spec| spec.volumes).iter().flatten().any(matches)
     }
 
     /// Decodes the object to a value, without `resourceVersion`.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodSpec, PodStatus};
 
+use super::outage::STAND_IN_FOR;
 use super::references::{self, Reference, Referent};
 use super::{Phase, PodClaim, claims, readiness};
 use crate::Meta;
@@ -102,7 +103,9 @@ impl PodInfo {
             references: references.into_iter().collect(),
             device_claims,
             priority: spec.priority.unwrap_or(0),
-            preempts: spec.preemption_policy.as_deref() != Some("Never"),
+            // A short outage must not end the work of other pods.
+            preempts: spec.preemption_policy.as_deref() != Some("Never")
+                && !meta.annotations.contains_key(STAND_IN_FOR),
             nominated_node: status.nominated_node_name.filter(|name| !name.is_empty()).map(Into::into),
             gated: spec.scheduling_gates.iter().flatten().next().is_some(),
             other_scheduler: spec.scheduler_name.filter(|name| name != DEFAULT_SCHEDULER).map(Into::into),
@@ -166,6 +169,15 @@ mod tests {
         let ports = &pod.pod().unwrap().ports;
         let found: Vec<_> = ports.iter().map(|port| (port.name.as_str(), port.port)).collect();
         assert_eq!(found, [("metrics", 3), ("web", 3), ("metrics", 2), ("mesh", 2)]);
+    }
+
+    #[test]
+    fn stand_in_does_not_preempt() {
+        for (annotations, preempts) in [(json!({}), true), (json!({"xebec.dev/stand-in-for": "other"}), false)] {
+            let pod =
+                json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web", "annotations": annotations}});
+            assert_eq!(Object::from_value(pod).unwrap().pod().unwrap().preempts, preempts);
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@
 pub mod claims;
 mod info;
 pub mod mirror;
+pub mod outage;
 mod phase;
 pub mod qos;
 pub mod readiness;

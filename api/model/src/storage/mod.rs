@@ -17,6 +17,9 @@ pub use volume::{ClaimRef, VolumeInfo};
 pub const LOCAL_PATH: &str = "xebec.dev/local-path";
 /// Node annotation: the base directory of local-path volumes. A node without it provides none.
 pub const LOCAL_PATH_DIRECTORY: &str = "xebec.dev/local-path-directory";
+/// Annotation of a local volume: `true` once a pod has had it. Its node then creates no empty directory or file system
+/// in place of a missing one.
+pub const USED: &str = "xebec.dev/used";
 /// The provisioner of classes whose volumes are created manually.
 pub const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
 

@@ -176,6 +176,7 @@ impl SessionReceiver {
         let SyncState::Running(pods) = std::mem::replace(&mut self.sync, SyncState::Done) else { return Ok(()) };
         self.record_revision(complete.revision);
         self.context.uplink.synced(pods.clone());
+        self.context.uplink.sync_progress().received(complete.revision);
         self.work(Work::Synced { revision: complete.revision, pods }).await?;
         self.events.send_event(Event::Synced(self.events.master.clone())).await;
         Ok(())
@@ -185,6 +186,7 @@ impl SessionReceiver {
     async fn begin_sync(&mut self) -> Result<(), SessionError> {
         if matches!(self.sync, SyncState::None) {
             self.sync = SyncState::Running(BTreeSet::new());
+            self.context.uplink.sync_progress().begin();
             self.context.uplink.network_snapshot_started();
             self.network(NetworkUpdate::Resync).await?;
         }

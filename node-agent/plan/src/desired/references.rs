@@ -45,6 +45,7 @@ pub struct References {
     certificates: Certificates,
     trust_bundles: TrustBundles,
     handler: Option<String>,
+    settled_volumes: BTreeSet<String>,
     /// Whether the control plane found that the pod's node selector or affinity does not match this node.
     pub means_other_nodes: bool,
     /// Whether the pod has not been received since the agent started, so that absent objects are unknown rather than
@@ -122,6 +123,19 @@ impl References {
     /// Returns the volume of a claim, if it has one.
     pub fn claimed(&self, claim: &str) -> Option<&ClaimedVolume> {
         self.claimed.get(claim)
+    }
+
+    /// Names the pod's volumes whose files must keep their group.
+    pub fn set_settled_volumes(&mut self, names: BTreeSet<String>) {
+        self.settled_volumes = names;
+    }
+
+    pub(crate) fn is_settled(&self, volume: &str) -> bool {
+        self.settled_volumes.contains(volume)
+    }
+
+    pub(crate) fn is_pending(&self) -> bool {
+        self.is_pending
     }
 
     /// Sets a ResourceClaim.

@@ -8,3 +8,4 @@ pub mod shutdown;
 pub mod static_pods;
 pub mod uninstall;
 pub mod unsupported;
+pub mod volume_guard;

@@ -216,11 +216,15 @@ impl Observed {
     fn lose_sandbox(&mut self, spec: &PodSpec, cause: ExitCause, now: UnixMillis) {
         (self.sandbox, self.volumes) = (Preparation::Absent, Preparation::Absent);
         let init: Vec<&str> = spec.init_containers.iter().flatten().map(|container| container.name.as_str()).collect();
+        let must_end = self.would_repeat_init(spec);
         for (name, record) in &mut self.containers {
             record.on_sandbox_lost(cause, now);
-            if init.contains(&name.as_str()) {
+            if init.contains(&name.as_str()) && !must_end {
                 record.reset();
             }
+        }
+        if must_end && !self.is_finished(spec) {
+            self.shutdown = Some(ShutdownState::Due(now));
         }
     }
 

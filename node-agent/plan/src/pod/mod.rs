@@ -18,6 +18,7 @@ pub mod crashes;
 pub mod event;
 pub mod image_pull;
 pub mod lifecycle;
+mod lost_state;
 pub mod observed;
 pub mod phase;
 pub mod pid_namespace;

@@ -4,7 +4,7 @@
 //! its phase and its volumes, and the next agent restarts the containers. Neither that nor a power failure counts as a
 //! crash.
 
-use k8s_openapi::api::core::v1::PodSpec;
+use k8s_openapi::api::core::v1::{Container, PodSpec};
 
 use super::observed::{ContainerPhase, ContainerRecord, Observed};
 use crate::pod::shutdown::ShutdownState;
@@ -24,7 +24,7 @@ pub(super) const LOST: ExitCause = ExitCause {
 };
 pub(super) const REBOOTED: ExitCause =
     ExitCause { reason: "NodeRebooted", message: "The node rebooted while the container was running." };
-const SHUT_DOWN: ExitCause =
+pub(super) const SHUT_DOWN: ExitCause =
     ExitCause { reason: "NodeShutdown", message: "The container was stopped for a shutdown or reboot of the node." };
 
 impl Observed {
@@ -32,6 +32,14 @@ impl Observed {
     pub(super) fn suspend(&mut self, deadline: UnixMillis) {
         self.shutdown = self.shutdown.or(Some(ShutdownState::Begun));
         self.suspension_due = Some(deadline);
+    }
+
+    /// Whether a new sandbox would repeat an init container of a pod in which nothing may restart.
+    pub(super) fn would_repeat_init(&self, spec: &PodSpec) -> bool {
+        let runs_once = |container: &Container| !RestartPolicy::of_container(spec, container).restarts(container, 137);
+        let has_run = |container: &Container| self.container(&container.name).starts > 0;
+        spec.containers.iter().all(runs_once)
+            && spec.init_containers.iter().flatten().any(|container| runs_once(container) && has_run(container))
     }
 
     /// Whether this container is still running and is being stopped for the suspension.

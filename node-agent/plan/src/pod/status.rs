@@ -40,11 +40,13 @@ pub fn status(
     let ephemeral = ephemeral::containers(spec).map(|container| builder.ephemeral(&container));
     let previous = previous.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
     let (reason, message) = reason(desired, observed, phase, now);
+    // With waiting containers, a rejected pod would be listed as starting.
+    let has_containers = observed.rejection.is_none() || !observed.containers.is_empty();
     PodStatus {
         phase: Some(phase.as_str().to_owned()),
         conditions: Some(conditions(desired, observed, phase, previous, now)),
-        container_statuses: Some(main.collect()),
-        init_container_statuses: spec.init_containers.is_some().then(|| init.collect()),
+        container_statuses: has_containers.then(|| main.collect()),
+        init_container_statuses: (has_containers && spec.init_containers.is_some()).then(|| init.collect()),
         ephemeral_container_statuses: spec.ephemeral_containers.is_some().then(|| ephemeral.collect()),
         host_ip: Some(host.first.to_string()),
         host_ips: Some(host.all().map(|address| HostIP { ip: address.to_string() }).collect()),

@@ -23,8 +23,6 @@ use crate::unix_millis::UnixMillis;
 
 /// The default `terminationGracePeriodSeconds`.
 const DEFAULT_GRACE: Duration = Duration::from_secs(30);
-/// The grace period if the pod object is already removed. It is short, because the name may be in use elsewhere.
-const REMOVED_GRACE: Duration = Duration::from_secs(2);
 /// The minimum time between SIGTERM and SIGKILL.
 const MIN_GRACE: Duration = Duration::from_secs(2);
 /// A SIGKILL that has no effect is repeated after this time.
@@ -108,8 +106,7 @@ pub fn pod_deadline(desired: &Desired, observed: &Observed, cause: &StopCause, n
     }
     let since = observed.leaving_since.unwrap_or(now);
     let deadline = match cause {
-        StopCause::Removed => since.after(REMOVED_GRACE.min(grace(desired.spec()))),
-        StopCause::Deleted => since.after(deletion_grace(desired)),
+        StopCause::Removed | StopCause::Deleted => since.after(deletion_grace(desired)),
         StopCause::Evicted
         | StopCause::DeadlineExceeded
         | StopCause::Finished

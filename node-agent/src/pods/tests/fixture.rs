@@ -170,6 +170,7 @@ impl NodeFixture {
     /// Tells the pod manager that these are all the pods assigned to the node.
     pub(super) async fn set_assigned_pods(&self, uids: &[&str]) {
         let pods: BTreeSet<String> = uids.iter().map(|uid| (*uid).to_owned()).collect();
+        self.node.uplink.sync_progress().received(self.revision);
         self.work.send(Work::Synced { revision: self.revision, pods }).await.unwrap();
     }
 

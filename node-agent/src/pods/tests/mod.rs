@@ -9,6 +9,7 @@ mod fake_node;
 mod fakes;
 mod fixture;
 mod images;
+mod outages;
 mod pulls;
 mod real_node;
 mod runtimes;

@@ -5,18 +5,21 @@ use std::sync::Arc;
 use xebec_node_host::clock::now;
 use xebec_node_plan::container::probe::ProbeKind;
 use xebec_node_plan::desired::Desired;
+use xebec_node_plan::node::volume_guard::Obstacle;
 use xebec_node_plan::pod::action::{PodAction, Signal, StopCause};
-use xebec_node_plan::pod::event::{ContainerEvent, PodEvent};
+use xebec_node_plan::pod::event::{ContainerEvent, PodEvent, Problem};
+use xebec_node_plan::pod::observed::Preparation;
 use xebec_node_plan::pod::pid_namespace;
 use xebec_node_plan::pod_spec::lookup::INIT;
 use xebec_node_plan::pod_spec::lookup::container_of;
-use xebec_node_plan::pod_spec::restart::retry_delay;
+use xebec_node_plan::pod_spec::restart::{RestartPolicy, retry_delay};
 use xebec_node_plan::resources::device_claims;
 use xebec_proto::causes::chain;
 use xebec_proto::task::{self, JoinSetExt};
 
 use super::{Next, PodWorker};
 use crate::pods::repair::{PodMounts, RepairRound};
+use crate::pods::state::SavedPod;
 use crate::steps::start::InstanceContext;
 use crate::steps::{self, PodContext};
 
@@ -42,14 +45,7 @@ impl PodWorker {
                 self.paused = true;
             }
             PodAction::PrepareVolumes if self.expects_certificates(&pod) => self.paused = true,
-            // Retried as soon as the CSI drivers are done.
-            PodAction::PrepareVolumes if !self.are_mounted(&pod) => self.paused = true,
-            PodAction::PrepareVolumes => {
-                self.mounting.reset();
-                self.rendered = desired.clone();
-                let event = steps::volumes::prepare(&pod, &self.tokens).await;
-                self.record(desired, event);
-            }
+            PodAction::PrepareVolumes => self.prepare_volumes(desired, pod).await,
             PodAction::CreateSandbox => self.create_sandbox(&pod).await,
             PodAction::Start { container, attempt } => self.start(&pod, container, attempt).await,
             PodAction::HoldImage { container } => self.hold_image(&pod, container),
@@ -78,6 +74,47 @@ impl PodWorker {
             PodAction::Forget => return self.forget(&pod).await,
         }
         Next::Continue
+    }
+
+    async fn prepare_volumes(&mut self, desired: &Arc<Desired>, mut pod: PodContext) {
+        let settled = match self.inputs.volumes.acquire(self.node.uplink.sync_progress().is_syncing()) {
+            Ok(settled) => settled,
+            Err(obstacle) => return self.wait_for_volume(desired, obstacle),
+        };
+        if !self.are_mounted(&pod) {
+            // Retried as soon as the CSI drivers are done.
+            self.paused = true;
+            return;
+        }
+        self.mounting.reset();
+        self.rendered = desired.clone();
+        if !settled.is_empty() {
+            Arc::make_mut(&mut pod.desired).references.set_settled_volumes(settled);
+        }
+        let event = steps::volumes::prepare(&pod, &self.tokens).await;
+        self.record(desired, event);
+    }
+
+    /// Reports an obstacle once, and tries again without a back-off, because the pod is not at fault.
+    fn wait_for_volume(&mut self, desired: &Desired, obstacle: Obstacle) {
+        self.paused = true;
+        let Obstacle::InUse(message) = obstacle else { return };
+        if !matches!(&self.observed.volumes, Preparation::Failed(failure) if failure.message == message) {
+            self.node.warning_event(&desired.pod, "FailedMount", &message);
+            self.record(desired, PodEvent::VolumesFailed(Problem { reason: "FailedMount".to_owned(), message }));
+            self.record(desired, PodEvent::RetryNow);
+        }
+    }
+
+    /// Makes the result of a finished pod durable. Its containers, which are deleted next, are the only other evidence
+    /// on the node that it has run.
+    async fn save_result(&mut self, pod: &PodContext) {
+        let desired = self.inputs.desired.borrow().clone();
+        self.report(&desired);
+        let directory = pod.directory();
+        if let Ok(Err(error)) = task::spawn_blocking(move || SavedPod::sync(&directory)).await {
+            tracing::warn!(pod = pod.name(), %error, "failed to sync pod state");
+        }
     }
 
     /// Prepares the pod's claimed devices, then creates the sandbox. DRA drivers can be slow to respond, so the wait is
@@ -180,11 +217,17 @@ impl PodWorker {
 
     async fn release(&mut self, pod: &PodContext) {
         self.mounting.stop().await;
+        if !self.is_releasing && RestartPolicy::of_pod(pod.desired.spec()) != RestartPolicy::Always {
+            self.save_result(pod).await;
+        }
         // Nothing is restored from here on, even if the teardown fails halfway.
         (self.mounts, self.is_releasing) = (PodMounts::default(), true);
         let released = steps::release::release(pod, &self.observed);
         // A CSI driver can be slow to respond. If the agent stops, the next one continues the teardown.
-        match self.inputs.stop.run_until_cancelled(released).await {
+        let outcome = self.inputs.stop.run_until_cancelled(released).await;
+        // Even after a failure: the containers have exited, and the successor may be the plugin that the teardown needs.
+        self.inputs.volumes.release();
+        match outcome {
             None => self.paused = true,
             Some(Ok(())) => {
                 self.is_releasing = false;

@@ -19,6 +19,7 @@ use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::lifecycle::plan;
 use xebec_node_plan::pod::observed::{Observed, Preparation};
 use xebec_node_plan::pod::phase::is_terminal;
+use xebec_node_plan::pod::stage::stop_cause;
 use xebec_node_plan::pod::status::status;
 use xebec_node_plan::resources::allocation::{NodeAllocations, ResizeRejection};
 use xebec_node_plan::unix_millis::UnixMillis;
@@ -28,6 +29,7 @@ use super::mounting::{MountProgress, PodVolumeMounter};
 use super::probe_counts::ProbeCounts;
 use super::repair::{PodMounts, RepairRound};
 use super::state::SavedPod;
+use super::volume_holders::VolumeHold;
 use crate::linux::drift::DriftReport;
 use crate::node::Node;
 use crate::plugins::PluginChanges;
@@ -48,6 +50,7 @@ pub(super) struct WorkerInputs {
     pub(super) node_events: watch::Receiver<Option<PodEvent>>,
     /// Changes when it is time to check the pod's mounts and cgroups.
     pub(super) rounds: watch::Receiver<Arc<RepairRound>>,
+    pub(super) volumes: VolumeHold,
     pub(super) stop: CancellationToken,
 }
 
@@ -153,6 +156,10 @@ impl PodWorker {
             self.observed.shorten_back_off(self.node.config.longest_back_off);
             if !self.is_reported {
                 self.update_allocation(&desired, now);
+            }
+            // A pod that has lost its sandbox ends without a teardown.
+            if self.observed.volumes == Preparation::Absent && stop_cause(&desired, &self.observed, now).is_some() {
+                self.inputs.volumes.release();
             }
             let plan = plan(&desired, &self.observed, now);
             // Due actions are executed and reported afterwards. If the timer expired and nothing is due, the passage of

@@ -69,7 +69,7 @@ impl Cgroups {
     /// Returns the total and remaining memory for all pods together, or `None` if it is unlimited.
     pub fn memory_room(&self) -> Option<Observation> {
         let limit = self.pod_limits.memory.filter(|_| !self.root.is_empty())?;
-        Some(Observation { all: limit, left: limit.saturating_sub(self.usage(&self.root)?.memory_bytes) })
+        Some(Observation { all: limit, left: limit.saturating_sub(self.usage(&self.root)?.unreclaimable_bytes()) })
     }
 
     /// Whether a cgroup's memory usage is within `limit`. A limit below the current usage would cause OOM kills. Usage

@@ -21,6 +21,15 @@ pub struct Usage {
     pub more: CgroupUsage,
     /// Swapped-out bytes, if the same files report them.
     swap_bytes: Option<u64>,
+    /// Recently used page cache, which the working set includes.
+    active_file_bytes: u64,
+}
+
+impl Usage {
+    /// The memory that only the end of a process frees. The kernel reclaims page cache, however recently it was used.
+    pub(crate) fn unreclaimable_bytes(&self) -> u64 {
+        self.memory_bytes.saturating_sub(self.active_file_bytes)
+    }
 }
 
 impl Cgroups {
@@ -48,7 +57,7 @@ impl Cgroups {
 
 fn usage_v1(memory: &Path, cpuacct: &Path) -> Option<Usage> {
     let memory_usage_bytes = files::number(&memory.join("memory.usage_in_bytes"))?;
-    let [cache, anonymous, mapped, swap_bytes, faults, major_faults, inactive] = files::fields(
+    let [cache, anonymous, mapped, swap_bytes, faults, major_faults, inactive, active] = files::fields(
         &memory.join("memory.stat"),
         [
             "total_cache",
@@ -58,6 +67,7 @@ fn usage_v1(memory: &Path, cpuacct: &Path) -> Option<Usage> {
             "total_pgfault",
             "total_pgmajfault",
             "total_inactive_file",
+            "total_active_file",
         ],
     );
     let details = CgroupUsage {
@@ -71,14 +81,15 @@ fn usage_v1(memory: &Path, cpuacct: &Path) -> Option<Usage> {
     };
     let cpu_ns = files::number(&cpuacct.join("cpuacct.usage")).unwrap_or(0);
     let memory_bytes = memory_usage_bytes.saturating_sub(inactive.unwrap_or(0));
-    Some(Usage { cpu_ns, memory_bytes, more: details, swap_bytes })
+    Some(Usage { cpu_ns, memory_bytes, more: details, swap_bytes, active_file_bytes: active.unwrap_or(0) })
 }
 
 fn usage_v2(directory: &Path) -> Option<Usage> {
     let memory_usage_bytes = files::number(&directory.join("memory.current"))?;
-    let names = ["anon", "file", "file_mapped", "inactive_file", "pgfault", "pgmajfault"];
+    let names = ["anon", "file", "file_mapped", "inactive_file", "active_file", "pgfault", "pgmajfault"];
     let memory = files::fields(&directory.join("memory.stat"), names).map(Option::unwrap_or_default);
-    let [anonymous_bytes, cache_bytes, mapped_bytes, inactive, page_faults, major_page_faults] = memory;
+    let [anonymous_bytes, cache_bytes, mapped_bytes, inactive, active_file_bytes, page_faults, major_page_faults] =
+        memory;
     let names = ["usage_usec", "user_usec", "system_usec", "nr_periods", "nr_throttled", "throttled_usec"];
     let cpu = files::fields(&directory.join("cpu.stat"), names).map(Option::unwrap_or_default);
     let [cpu, user, system, cpu_periods, throttled_periods, throttled] = cpu;
@@ -97,7 +108,7 @@ fn usage_v2(directory: &Path) -> Option<Usage> {
         ..CgroupUsage::default()
     };
     let memory_bytes = memory_usage_bytes.saturating_sub(inactive);
-    Some(Usage { cpu_ns: cpu.saturating_mul(1000), memory_bytes, more: details, swap_bytes: None })
+    Some(Usage { cpu_ns: cpu.saturating_mul(1000), memory_bytes, more: details, swap_bytes: None, active_file_bytes })
 }
 
 /// `path` returns the cgroup's directory in a hierarchy.
@@ -204,7 +215,7 @@ mod tests {
     fn v1_usage_is_read_from_all_hierarchies() {
         let mount = tempfile::tempdir().unwrap();
         let stat = "cache 1\ntotal_cache 600\ntotal_rss 350\ntotal_mapped_file 20\ntotal_swap 4\ntotal_pgfault 9\n\
-            total_pgmajfault 2\ntotal_inactive_file 300\n";
+            total_pgmajfault 2\ntotal_inactive_file 300\ntotal_active_file 300\n";
         let cgroups = cgroups(
             mount.path(),
             false,
@@ -224,6 +235,7 @@ mod tests {
             ],
         );
         let usage = cgroups.usage("/p").unwrap();
+        assert_eq!(usage.unreclaimable_bytes(), 400);
         assert_eq!((usage.cpu_ns, usage.memory_bytes, cgroups.swap("/p", &usage)), (77, 700, Some(4)));
         let details = CgroupUsage {
             cpu_user_ns: 30_000_000,
@@ -264,6 +276,7 @@ mod tests {
             ],
         );
         let usage = cgroups.usage("/p").unwrap();
+        assert_eq!(usage.unreclaimable_bytes(), 400);
         assert_eq!((usage.cpu_ns, usage.memory_bytes, cgroups.swap("/p", &usage)), (5000, 800, Some(5)));
         let details = CgroupUsage {
             cpu_user_ns: 3000,

@@ -19,11 +19,11 @@ use xebec_node_plan::storage::csi::request::{DriverVolume, Expansion, VolumeRequ
 use xebec_node_plan::storage::volumes::ClaimError;
 use xebec_proto::task;
 
-use super::builtin::shared_resource;
+use super::builtin::{disk, shared_resource};
 use super::directories::{create_dir, failed, read_mount_table, remove, resolve_parent};
 use super::driver::Driver;
 use super::{Csi, CsiError};
-use crate::volumes::{self, VolumeError};
+use crate::volumes::{self, DiskRecord, VolumeError};
 
 /// Timeout for the masters to record a volume as in use. The write takes milliseconds, a leader election seconds.
 const MARK_IN_USE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -81,6 +81,19 @@ impl Csi {
             }
         }
         Ok(true)
+    }
+
+    /// Mounts a disk of the node as a built-in driver would. A blank one is formatted, unless it `was_used`.
+    pub(crate) async fn mount_local_disk(
+        &self,
+        device: &Path,
+        volume: &DriverVolume,
+        was_used: bool,
+        record: Option<DiskRecord>,
+        target: &Path,
+    ) -> Result<(), CsiError> {
+        let _lock = self.locks.lock(&device.to_string_lossy()).await;
+        disk::mount_local(&self.builtin_paths, device, volume, was_used, record, target).await
     }
 
     /// Whether any driver volume is recorded for the pod.

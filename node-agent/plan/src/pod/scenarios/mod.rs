@@ -330,11 +330,11 @@ fn deletion_runs_hooks_then_signals_then_kills() {
 }
 
 #[test]
-fn a_removed_pod_is_forgotten_after_a_short_grace() {
+fn a_removed_pod_is_forgotten_after_its_grace_period() {
     let mut scenario = Scenario::new(json!({"containers": [{"name": "a"}]}));
     scenario.check(&["volumes", "sandbox", "start a 0"]);
     scenario.desired.removed = true;
-    assert_eq!(scenario.check(&["term a: removed"]), Some(2));
+    assert_eq!(scenario.check(&["term a: removed"]), Some(30));
     scenario.exit("a", 0);
     scenario.check(&["release", "forget"]);
 }

@@ -221,6 +221,7 @@ fn pod_over_the_volume_attachment_limit_is_rejected() {
     let status = status(&scenario.desired, &scenario.observed, None, [10, 0, 0, 1].into(), scenario.now);
     let actual = (status.phase.as_deref(), status.reason.as_deref());
     assert_eq!(actual, (Some("Failed"), Some("VolumeAttachmentLimitExceeded")));
+    assert_eq!(status.container_statuses, None);
     let is_disrupted = status.conditions.unwrap().iter().any(|condition| condition.type_ == "DisruptionTarget");
     assert!(!is_disrupted, "a rejected pod is not disrupted");
 }

@@ -1,5 +1,6 @@
 //! Node-pressure eviction and ephemeral storage limits: decides when pods are evicted, and in which order.
 
+pub mod disk;
 pub mod policy;
 pub mod pressure;
 pub mod rank;

@@ -43,7 +43,7 @@ impl EvictionCandidate {
     }
 
     /// The kubelet's order: pods that exceed their request first, then lowest priority, then largest excess.
-    fn order(&self) -> (bool, Reverse<i32>, i128) {
+    pub(super) fn order(&self) -> (bool, Reverse<i32>, i128) {
         let excess = i128::from(self.used) - i128::from(self.requested);
         (excess > 0, Reverse(self.priority), excess)
     }

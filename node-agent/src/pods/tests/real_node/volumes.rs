@@ -130,7 +130,7 @@ async fn real_claim_data_outlives_its_pod_and_is_removed_with_its_volume() {
 /// Returns a claim's local-path volume, which is a directory that the node manages.
 fn local_path_volume(claim: &str, volume: &str) -> ClaimedVolume {
     let annotations = json!({"pv.kubernetes.io/provisioned-by": "xebec.dev/local-path"});
-    let object = json!({"metadata": {"name": volume, "annotations": annotations}, "spec": {"local": {"path": format!("/elsewhere/{volume}")}}});
+    let object = json!({"metadata": {"name": volume, "annotations": annotations}, "spec": {"local": {"path": format!("/elsewhere/storage/{volume}")}}});
     ClaimedVolume {
         claim: claim.into(),
         volume_json: object.to_string().into_bytes().into(),

@@ -1,8 +1,8 @@
-//! Finds, formats, mounts and unmounts iSCSI and Fibre Channel disks.
+//! Finds, formats, mounts and unmounts iSCSI, Fibre Channel and local disks.
 
 use std::ffi::OsStr;
-use std::fs::OpenOptions;
-use std::io::ErrorKind;
+use std::fs::{File, OpenOptions};
+use std::io::{ErrorKind, Read};
 use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,7 +11,9 @@ use nix::fcntl::OFlag;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use tokio::time::{Instant, sleep};
-use xebec_node_plan::storage::csi::builtin::disk::{Disk, DiskAction, format_options, parse_blkid, plan_action};
+use xebec_node_plan::storage::csi::builtin::disk::{
+    Disk, DiskAction, DiskContent, format_options, parse_blkid, plan_action,
+};
 use xebec_node_plan::storage::csi::builtin::is_read_only;
 use xebec_node_plan::storage::csi::builtin::iscsi::target;
 use xebec_node_plan::storage::csi::request::DriverVolume;
@@ -19,6 +21,7 @@ use xebec_proto::task;
 
 use super::{CsiError, NodePaths, iscsi};
 use crate::linux::mount_table::MOUNTINFO;
+use crate::volumes::DiskRecord;
 use crate::volumes::csi::directories::{create_dir, failed, read_mount_table, resolve_parent};
 
 /// How long to wait for a disk to appear after a login or scan.
@@ -26,6 +29,8 @@ const DEVICE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for dm-multipath to combine several paths to a disk.
 const MULTIPATH_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How much of a local disk is checked before it is formatted. File systems have metadata well within this.
+const BLANK_BYTES: u64 = 4 << 20;
 
 /// Mounts the disk at `path`. For a raw block volume, only waits until the device exists.
 pub(super) async fn stage(paths: &NodePaths, disk: &Disk, volume: &DriverVolume, path: &Path) -> Result<(), CsiError> {
@@ -41,7 +46,7 @@ pub(super) async fn stage(paths: &NodePaths, disk: &Disk, volume: &DriverVolume,
     }
     // The node itself may be using this disk.
     check_unused(paths, &device).await?;
-    let file_system = ensure_file_system(paths, &device, volume).await?;
+    let file_system = ensure_file_system(paths, &device, probe(paths, &device, &[]).await?, volume).await?;
     let mut options = volume.mount_options.clone();
     options.push(if is_read_only(volume) { "ro" } else { "rw" }.to_owned());
     let options = options.join(",");
@@ -50,14 +55,77 @@ pub(super) async fn stage(paths: &NodePaths, disk: &Disk, volume: &DriverVolume,
     run_checked(paths, "mount", &arguments).await
 }
 
-/// Returns the disk's file system type, formatting the disk first if it has none.
-async fn ensure_file_system(paths: &NodePaths, device: &Path, volume: &DriverVolume) -> Result<String, CsiError> {
+/// Mounts one of the node's own disks at `path`. It may be mounted for other pods too.
+pub(in crate::volumes::csi) async fn mount_local(
+    paths: &NodePaths,
+    device: &Path,
+    volume: &DriverVolume,
+    was_used: bool,
+    record: Option<DiskRecord>,
+    path: &Path,
+) -> Result<(), CsiError> {
+    create_dir(path)?;
+    if is_mounted(path)? {
+        return Ok(());
+    }
+    // Otherwise blkid counts the entry of a blank partition as a finding.
+    let found = probe(paths, device, &["--no-part-details".as_ref()]).await?;
+    if found == DiskContent::Nothing {
+        if was_used {
+            return Err(CsiError::Unfit(format!(
+                "{} held data before and has no file system: check that it is the right disk; to start with an empty \
+                 volume, run mkfs on it",
+                device.display()
+            )));
+        }
+        check_unused(paths, device).await?;
+        check_blank(device.to_owned()).await?;
+    }
+    let file_system = ensure_file_system(paths, device, found, volume).await?;
+    if let Some(record) = record {
+        let flags = ["-p", "-s", "UUID", "-o", "value"].map(OsStr::new);
+        let probed = paths.run("blkid", &[&flags[..], &[device.as_os_str()]].concat()).await?;
+        let uuid = String::from_utf8_lossy(&probed.output).trim().to_owned();
+        let device = device.to_owned();
+        run_blocking(move || record.check_file_system(&uuid).map_err(failed("open", &device))).await?;
+    }
+    // Not `ro` for a reader, because all mounts of a disk must agree. Its containers get read-only mounts.
+    run_checked(paths, "mount", &["-t".as_ref(), file_system.as_ref(), device.as_os_str(), path.as_os_str()]).await
+}
+
+/// Fails unless a disk begins with zeros. A damaged file system, or raw or encrypted data, has no signature either.
+async fn check_blank(device: PathBuf) -> Result<(), CsiError> {
+    run_blocking(move || {
+        let mut start = Vec::new();
+        let read = File::open(&device).and_then(|disk| disk.take(BLANK_BYTES).read_to_end(&mut start));
+        read.map_err(failed("read", &device))?;
+        if start.iter().all(|byte| *byte == 0) {
+            return Ok(());
+        }
+        Err(CsiError::Unfit(format!(
+            "{} is not blank, but has no known file system: repair it or, to erase the disk, run mkfs on it",
+            device.display()
+        )))
+    })
+    .await
+}
+
+async fn probe(paths: &NodePaths, device: &Path, options: &[&OsStr]) -> Result<DiskContent, CsiError> {
     let probe_args = ["-p", "-s", "TYPE", "-s", "PTTYPE", "-o", "export"].map(OsStr::new);
-    let probe_args = [&probe_args[..], &[device.as_os_str()]].concat();
+    let probe_args = [&probe_args[..], options, &[device.as_os_str()]].concat();
     let ended = paths.run("blkid", &probe_args).await?;
     let stdout = String::from_utf8_lossy(&ended.output);
     let found = parse_blkid(ended.status.code(), &stdout, &ended.stderr_text());
-    let found = found.ok_or_else(|| CsiError::Program { program: "blkid".to_owned(), why: ended.stderr_text() })?;
+    found.ok_or_else(|| CsiError::Program { program: "blkid".to_owned(), why: ended.stderr_text() })
+}
+
+/// Returns the disk's file system type, formatting the disk first if it has none.
+async fn ensure_file_system(
+    paths: &NodePaths,
+    device: &Path,
+    found: DiskContent,
+    volume: &DriverVolume,
+) -> Result<String, CsiError> {
     match plan_action(found, &volume.fs_type, is_read_only(volume)).map_err(CsiError::Unfit)? {
         DiskAction::Mount(file_system) => Ok(file_system),
         DiskAction::Format(file_system) => {

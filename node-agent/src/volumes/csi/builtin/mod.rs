@@ -6,7 +6,7 @@
 //! FC           scan for new disks ───┴▶ disk ─▶ formatted if empty ─▶ mounted once ─▶ bind-mounted for each pod
 //! ```
 
-mod disk;
+pub(super) mod disk;
 mod flex;
 mod iscsi;
 
