@@ -141,7 +141,8 @@ pub(crate) struct ServerArguments {
     /// Time without a heartbeat after which a node is marked unreachable [default: 4s, or four heartbeats]
     #[arg(long, env = "XEBEC_NODE_MONITOR_GRACE", value_name = "DURATION")]
     pub(crate) node_monitor_grace: Option<Span>,
-    /// How long pods stay on an unreachable node before they are replaced [default: 10s]
+    /// How long pods stay on an unreachable node before they are replaced; setting it turns off
+    /// stand-ins for stateless replicas [default: 5m]
     #[arg(long, env = "XEBEC_UNREACHABLE_TOLERATION", value_name = "DURATION")]
     pub(crate) unreachable_toleration: Option<Span>,
     /// Interval between the Raft leader's heartbeats; a plain number is in milliseconds [default: 100ms]

@@ -54,13 +54,15 @@ enum WakeReason {
 
 impl<'a> Controllers<'a> {
     pub(super) fn new(term_deps: &'a TermDeps) -> Self {
-        let TermDeps { deps, term, recorder } = term_deps;
+        let TermDeps { deps, term, recorder, configured_toleration } = term_deps;
         let settings = deps.settings.borrow().clone();
+        let mut state = ClusterState::new(settings.clone());
+        state.set_configured_toleration(*configured_toleration);
         Self {
             deps,
             term: term.clone(),
             uptime: Uptime::new(Instant::now(), settings.node_monitor_grace),
-            state: ClusterState::new(settings),
+            state,
             queue: Queue::default(),
             monitor: NodeMonitor::default(),
             metrics: MetricsPoller::new(deps.aggregator.clone()),

@@ -111,18 +111,18 @@ pub struct RuntimeDeps {
 pub async fn run(deps: RuntimeDeps, shutdown: impl Future<Output = ()> + Send) {
     tokio::select! {
         () = shutdown => {}
-        () = run_terms(deps) => {}
+        () = run_terms(deps, None) => {}
     }
 }
 
 /// Runs once per term in which this master is the leader. Returns when the store has stopped.
-async fn run_terms(deps: RuntimeDeps) {
+pub(crate) async fn run_terms(deps: RuntimeDeps, configured_toleration: Option<Duration>) {
     let deps = Arc::new(deps);
     while let Some(term) = Term::begin(&deps.leadership).await {
         let number = term.number;
         tracing::info!(term = number, "became leader; starting scheduler and controllers");
         let mut tasks = JoinSet::new();
-        tasks.spawn_boxed(run_term(deps.clone(), term.clone()));
+        tasks.spawn_boxed(run_term(deps.clone(), term.clone(), configured_toleration));
         tokio::select! {
             result = tasks.join_next() => {
                 tracing::error!(ended = ?result, "leader tasks ended unexpectedly; restarting");
@@ -139,13 +139,15 @@ struct TermDeps {
     deps: Arc<RuntimeDeps>,
     term: Term,
     recorder: Recorder,
+    /// `--unreachable-toleration`, if it is set.
+    configured_toleration: Option<Duration>,
 }
 
 /// Runs the tasks of one term until it is dropped.
-async fn run_term(deps: Arc<RuntimeDeps>, term: Term) {
+async fn run_term(deps: Arc<RuntimeDeps>, term: Term, configured_toleration: Option<Duration>) {
     catch_up(&deps).await;
     let (recorder, event_writer) = recorder(deps.registry.clone(), AUTHOR);
-    let term_deps = TermDeps { deps, term, recorder };
+    let term_deps = TermDeps { deps, term, recorder, configured_toleration };
     let mut tasks = JoinSet::new();
     tasks.spawn_boxed(event_writer);
     tasks.spawn_boxed(run_controllers(term_deps.clone()));

@@ -13,6 +13,7 @@ use xebec_apiserver::authn::service_account::Issuers;
 use xebec_apiserver::cache::Limits;
 pub use xebec_history::HistoryConfig;
 use xebec_model::networking::family::Cidrs;
+use xebec_model::pod::outage::DEFAULT_TOLERATION_SECONDS;
 use xebec_model::settings::network_settings::Encryption;
 use xebec_proto::endpoint::{API_PORT, Endpoint};
 use xebec_proto::session::HeartbeatInterval;
@@ -126,7 +127,7 @@ impl Default for ServerConfig {
             service_account_issuers: Issuers::default(),
             node_heartbeat_interval: HeartbeatInterval::default(),
             node_monitor_grace: Duration::from_secs(4),
-            unreachable_toleration: Duration::from_secs(10),
+            unreachable_toleration: Duration::from_secs(DEFAULT_TOLERATION_SECONDS.into()),
             timing: Timing::default(),
             max_requests: 400,
             max_streams: 20_000,
@@ -136,6 +137,15 @@ impl Default for ServerConfig {
             snapshots: SnapshotConfig::default(),
             store_quota: QuotaSetting::default(),
         }
+    }
+}
+
+impl ServerConfig {
+    /// Returns `unreachable_toleration` if the operator has chosen it.
+    pub(super) fn configured_toleration(&self, options: &StartOptions) -> Option<Duration> {
+        let is_chosen = options.explicit_flags.contains("unreachable-toleration")
+            || self.unreachable_toleration != Self::default().unreachable_toleration;
+        is_chosen.then_some(self.unreachable_toleration)
     }
 }
 

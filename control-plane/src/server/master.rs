@@ -145,6 +145,7 @@ impl Master {
             links: &links,
             oidc: &options.oidc,
             history: &history,
+            configured_toleration: config.configured_toleration(options),
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
         let (handler, serving) = assembly.build(&tasks, &shutdown)?;

@@ -25,7 +25,7 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Stops everything that belongs to `plan` and removes what it left behind. Idempotent.
 pub fn remove_everything(plan: &ClusterPlan) -> Result<()> {
     let directory = plan.directory();
-    kill_processes(plan)?;
+    kill_processes(&directory)?;
     mounts::unmount_below(&directory)?;
     mounts::remove_pod_namespaces(&directory)?;
     wait::until("the run's cgroups to be free", CLEANUP_TIMEOUT, || cgroups::remove_with_prefix(&plan.prefix))?;
@@ -34,6 +34,12 @@ pub fn remove_everything(plan: &ClusterPlan) -> Result<()> {
         std::fs::remove_dir_all(&directory).with_context(|| format!("remove {}", directory.display()))?;
     }
     Ok(())
+}
+
+/// Ends the processes and mounts of the host with this data directory, and keeps its files.
+pub(crate) fn crash(directory: &Path) -> Result<()> {
+    kill_processes(directory)?;
+    mounts::unmount_below(directory)
 }
 
 /// Lists the processes, mounts and cgroups of `plan` that remain besides its hosts, for display.
@@ -65,10 +71,9 @@ pub fn ensure_not_in_use(plan: &ClusterPlan) -> Result<()> {
 }
 
 /// Kills repeatedly, because a shim that was just starting may appear while its containerd exits.
-fn kill_processes(plan: &ClusterPlan) -> Result<()> {
-    let directory = plan.directory();
+fn kill_processes(directory: &Path) -> Result<()> {
     wait::until("the run's processes to exit", CLEANUP_TIMEOUT, || {
-        let remaining = processes::of_run(&directory)?;
+        let remaining = processes::of_run(directory)?;
         processes::kill_all(&remaining)?;
         if remaining.is_empty() { Ok(()) } else { bail!("{} are still running", remaining.len()) }
     })

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::{Cluster, START_TIMEOUT, STOP_TIMEOUT};
-use crate::wait;
+use crate::{cleanup, wait};
 
 impl Cluster {
     /// Returns the output of `xebec cluster status` from the first master that responds.
@@ -86,6 +86,22 @@ impl Cluster {
     pub fn power_off(&mut self, worker: usize) -> Result<()> {
         self.workers[worker].cable.unplug()?;
         self.workers[worker].process()?.freeze()
+    }
+
+    /// Kills a worker's agent, runtime and containers, and disconnects it. Unlike in a real power cut, unsynced writes
+    /// survive.
+    pub fn crash_worker(&mut self, index: usize) -> Result<()> {
+        let worker = &mut self.workers[index];
+        worker.cable.unplug()?;
+        worker.kill()?;
+        cleanup::crash(worker.directory())?;
+        std::fs::write(worker.directory().join("boot-id.json"), "\"earlier\"").context("change the boot ID")
+    }
+
+    /// Starts a worker after [`Self::crash_worker`].
+    pub fn boot_worker(&mut self, index: usize) -> Result<()> {
+        self.workers[index].cable.plug()?;
+        self.restart_worker(index)
     }
 
     /// Reconnects the host and resumes its frozen agent.

@@ -45,7 +45,8 @@ impl Layer {
         let ldd_output = output("ldd", &[binary])?;
         for library in libraries(&String::from_utf8_lossy(&ldd_output.stdout)) {
             if self.libraries.insert(library.to_owned()) {
-                self.file(library.trim_start_matches('/'), &read(Path::new(library))?, 0o755)?;
+                // A relative search path yields `..`, which an archive must not contain.
+                self.file(library.replace("/bin/../", "/").trim_start_matches('/'), &read(Path::new(library))?, 0o755)?;
             }
         }
         Ok(())

@@ -41,6 +41,29 @@ pub fn busybox() -> Result<Image> {
     Ok(image(BUSYBOX, layer.finish()?, &[], &["sh"]))
 }
 
+/// Builds an image with busybox and the PostgreSQL that is installed in `prefix`. It runs as the user `postgres`.
+pub fn postgres(name: &str, prefix: &Path) -> Result<Image> {
+    let inside = |path: &Path| path.display().to_string().trim_start_matches('/').to_owned();
+    let mut layer = Layer::new();
+    layer.dir("tmp", 0o1777)?;
+    layer.file("etc/passwd", b"postgres:x:70:70::/tmp:/bin/sh\n", 0o644)?;
+    applets(&mut layer, &[])?;
+    for program in ["bin/postgres", "bin/initdb", "bin/psql"] {
+        let path = prefix.join(program);
+        layer.executable(&inside(&path), &path)?;
+        layer.link(program, &path.display().to_string())?;
+    }
+    let mut files = vec![prefix.join("lib/plpgsql.so"), prefix.join("lib/dict_snowball.so")];
+    for directory in ["share", "share/extension", "share/timezonesets", "share/tsearch_data", "share/zoneinfo"] {
+        let entries = prefix.join(directory).read_dir().with_context(|| format!("list PostgreSQL's {directory}"))?;
+        files.extend(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()));
+    }
+    for path in files {
+        layer.file(&inside(&path), &read(&path)?, 0o755)?;
+    }
+    Ok(Image { user: "70".to_owned(), ..image(name, layer.finish()?, &[], &["sh"]) })
+}
+
 /// Adds Debian's static busybox to `bin`, with links for all applets except `excluded`.
 pub(crate) fn applets(layer: &mut Layer, excluded: &[&str]) -> Result<()> {
     let binary = find_busybox()?;

@@ -38,6 +38,11 @@ impl ShopTraffic {
     /// Starts clients against each worker's node port, with new and with persistent connections, and clients inside the
     /// client pod.
     pub fn start(cluster: &Cluster) -> Result<ShopTraffic> {
+        ShopTraffic::start_without(cluster, None)
+    }
+
+    /// Like [`Self::start`], without the node port of the worker at index `down`.
+    pub fn start_without(cluster: &Cluster, down: Option<usize>) -> Result<ShopTraffic> {
         let client = cluster.client();
         let client_pod = client.get(&["pod", "visitor", "-n", shop::NAMESPACE])?;
         let pid =
@@ -49,7 +54,7 @@ impl ShopTraffic {
 
         let mut traffic =
             ShopTraffic { clock: Clock::start(), clients: Vec::new(), events: Vec::new(), outages: Vec::new() };
-        for worker in &cluster.workers {
+        for (_, worker) in cluster.workers.iter().enumerate().filter(|(index, _)| Some(*index) != down) {
             let (name, port) = (&worker.host.name, SocketAddr::new(worker.host.address, shop::NODE_PORT));
             traffic.add(format!("new connections to {name}"), None, move |schedule, clock| {
                 request_loops::with_new_connections(port, schedule, clock)

@@ -1,6 +1,6 @@
 //! Lists the scenarios, and selects them by the harness's arguments.
 
-use Tier::{Compiled, Core, Every, Remaining};
+use Tier::{Compiled, Core, Every, Long, Remaining};
 use anyhow::{Context, Result, bail, ensure};
 use xebec_integration_tests::cluster::Cluster;
 
@@ -14,6 +14,8 @@ enum Tier {
     Remaining,
     /// Needs a client that takes minutes to compile, so only `cargo xtask test --all` runs it.
     Compiled,
+    /// Takes minutes or repeats another with a variation, so only `cargo xtask test --all` runs it.
+    Long,
     /// Checks the scenarios before it, whichever they are.
     Every,
 }
@@ -102,6 +104,9 @@ const SCENARIOS: &[Scenario] = &[
     scenario(Remaining, 2, "operations::ordinary_events", operations::ordinary_events::run),
     scenario(Remaining, 2, "operations::safe_rollouts", operations::safe_rollouts::run),
     scenario(Core, 2, "failures::worker_lost", failures::worker_lost::run),
+    scenario(Remaining, 2, "failures::database_outage::short", failures::database_outage::short),
+    scenario(Long, 2, "failures::database_outage::long", failures::database_outage::long),
+    scenario(Long, 2, "failures::worker_rebooted", failures::worker_lost::reboot),
     scenario(Remaining, 1, "network::load_balancer_failover", network::load_balancer_failover::run),
     scenario(Remaining, 2, "failures::address_lost", failures::address_lost::run),
 ];

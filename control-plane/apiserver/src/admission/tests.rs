@@ -49,6 +49,28 @@ fn default_tolerations_are_added_unless_already_tolerated() {
     assert_eq!(everything["spec"]["tolerations"].as_array().unwrap().len(), 1);
 }
 
+#[test]
+fn toleration_of_ten_seconds_is_marked_unless_the_pod_had_it_by_default() {
+    let plugin = DefaultTolerations::new(Duration::from_secs(300));
+    let pod = |seconds: u32| {
+        let toleration = json!({"key": "node.kubernetes.io/unreachable", "tolerationSeconds": seconds});
+        json!({"metadata": {}, "spec": {"tolerations": [toleration]}})
+    };
+    let mut marked = pod(10);
+    marked["metadata"]["annotations"] = json!({"xebec.dev/own-tolerations": "true"});
+    for (old, seconds, is_marked) in [
+        (None, 10, true),
+        (None, 11, false),
+        (Some(pod(10)), 10, false),
+        (Some(pod(300)), 10, true),
+        (Some(marked), 10, true),
+    ] {
+        let mut new = pod(seconds);
+        admit_with_old(&plugin, "pods", old.as_ref(), &mut new).unwrap();
+        assert_eq!(new["metadata"]["annotations"]["xebec.dev/own-tolerations"] == "true", is_marked, "{old:?}");
+    }
+}
+
 #[tokio::test]
 async fn admission_defaults_are_restored_when_pod_is_replaced() {
     let cache = crate::testing::Fixture::new().await.cache.clone();

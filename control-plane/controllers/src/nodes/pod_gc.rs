@@ -4,9 +4,8 @@
 //!
 //! Force-deleting pods on an unreachable node is a trade-off. They would otherwise stay in the API until the node
 //! returns, but deleting them gives up the confirmation that they have stopped. That is acceptable for interchangeable
-//! pods. Others must never run twice: StatefulSet pods, which have an identity, pods of a Job that replaces only
-//! terminated pods, and pods with a `ReadWriteOncePod` claim. These are deleted only when the taint
-//! `node.kubernetes.io/out-of-service` declares the node permanently down.
+//! pods without persistent volumes. For all others, something may be waiting for that confirmation. They are deleted
+//! only when the taint `node.kubernetes.io/out-of-service` declares the node permanently down.
 //!
 //! No node will report the result of such a pod, so its phase is set to `Failed` first: a finalizer may retain the
 //! object, as a Job's does until the pod is counted.
@@ -17,18 +16,21 @@ use std::time::Duration;
 use serde_json::json;
 use xebec_model::kinds::STATEFUL_SET;
 use xebec_model::meta::conditions::{self, Condition};
+use xebec_model::pod::outage::is_persistent;
 
 use crate::action::{Action, Outcome};
 use crate::key::{Controller, Key};
 use crate::resource::{ObjectRef, Resource};
 use crate::state::{ClusterState, Entry, NodeInfo, Readiness, Transition};
 use crate::time::{ClockReading, parse};
-use crate::workloads::batch::job;
+use crate::workloads::replacement::{controller, has_persistent_volume, may_surge};
 use crate::workloads::stateful_set::POD_NAME_LABEL;
 
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// A node that registers again within this time keeps its pods.
 const MISSING_NODE_GRACE: Duration = Duration::from_secs(10);
+/// The same for pods that must not run twice, as long as in Kubernetes.
+const MISSING_NODE_QUARANTINE: Duration = Duration::from_secs(40);
 /// Extra wait after the pod's own grace period; covers clock skew between the node and the leader.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
@@ -93,7 +95,8 @@ pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef, now: ClockRead
     match state.node(&node) {
         None => {
             let since = state.missing_since(&node).unwrap_or(now.uptime);
-            remove_after(pod, (since + MISSING_NODE_GRACE).checked_sub(now.uptime), Some(ORPHANED), now)
+            let grace = if must_not_run_twice(state, pod) { MISSING_NODE_QUARANTINE } else { MISSING_NODE_GRACE };
+            remove_after(pod, (since + grace).checked_sub(now.uptime), Some(ORPHANED), now)
         }
         Some(info) if is_out_of_service(info) => remove_after(pod, None, None, now),
         Some(_) if must_not_run_twice(state, pod) => Outcome::default(),
@@ -106,14 +109,19 @@ pub(crate) fn reconcile(state: &ClusterState, object: &ObjectRef, now: ClockRead
 
 /// Whether the pod must not be replaced while it may still be running.
 fn must_not_run_twice(state: &ClusterState, pod: &Entry) -> bool {
-    let owner = pod.controller_uid().and_then(|uid| state.by_uid(uid));
-    has_identity(pod) || has_single_pod_claim(state, pod) || owner.is_some_and(job::replaces_only_terminated_pods)
-}
-
-fn has_single_pod_claim(state: &ClusterState, pod: &Entry) -> bool {
-    let names = pod.facts.pod().into_iter().flat_map(|info| info.claims());
-    let mut claims = names.filter_map(|name| state.get(&pod.reference.sibling(Resource::CLAIMS, name))?.facts.claim());
-    claims.any(|claim| claim.modes.iter().any(|mode| mode == "ReadWriteOncePod"))
+    let relies_on_confirmation = |owner: &Entry| match owner.reference.resource {
+        Resource::REPLICA_SETS => controller(state, owner).is_some() && !may_surge(state, owner),
+        Resource::REPLICATION_CONTROLLERS | Resource::DAEMON_SETS => false,
+        _ => true,
+    };
+    let owner = controller(state, pod);
+    // A daemon's successor runs on the same node, which guards its own directories.
+    let has_data = if owner.is_some_and(|owner| owner.reference.resource == Resource::DAEMON_SETS) {
+        pod.object.has_volume(|volume| is_persistent(volume) && volume.host_path.is_none())
+    } else {
+        has_persistent_volume(pod)
+    };
+    has_identity(pod) || has_data || owner.is_some_and(relies_on_confirmation)
 }
 
 /// Other workload controllers with stable pod identities label their pods as StatefulSets do.

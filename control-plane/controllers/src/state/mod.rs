@@ -18,6 +18,7 @@ mod labels;
 pub(crate) mod load_balancer;
 mod metrics;
 mod object_info;
+pub(crate) mod outages;
 pub(crate) mod owners;
 mod pod_cidrs;
 mod reads;
@@ -128,6 +129,7 @@ pub struct ClusterState {
     usage: BTreeMap<ObjectRef, PodUsage>,
     metrics: BTreeMap<MetricQuery, MetricResult>,
     untimed_taints: UntimedTaints,
+    outages: outages::Outages,
     /// Objects that the store holds and the watch cache cannot decode: group, plural, namespace and name.
     pub undecodable: Arc<std::collections::BTreeSet<[String; 4]>>,
 }
@@ -157,6 +159,7 @@ impl ClusterState {
             usage: BTreeMap::new(),
             metrics: BTreeMap::new(),
             untimed_taints: UntimedTaints::default(),
+            outages: outages::Outages::default(),
             undecodable: Arc::default(),
         }
     }
@@ -186,6 +189,7 @@ impl ClusterState {
         self.revision = self.revision.max(change.revision);
         self.update_missing_nodes(&change.object, before.as_deref(), now);
         self.update_taint_times(&change.object, now);
+        self.update_outages(&change.object, now);
         self.update_daemon_nodes(&change.object, before.as_deref());
         self.update_agentless_nodes(&change.object, before.as_deref(), now);
         (before, decode_error)

@@ -11,6 +11,8 @@
 //! | `template.rs` | builds pods from a template, and hashes templates |
 //! | `order.rs` | which pods are deleted first when scaling down |
 //! | `replicas.rs` | maintains the desired number of pods: the ReplicaSet logic |
+//! | `replacement.rs` | whether a pod whose node is down can be replaced without harm |
+//! | `stand_ins.rs` | extra replicas while a node is down |
 //! | `revisions.rs` | template history in ControllerRevisions |
 //! | `history.rs` | prunes old revisions |
 //! | `status.rs` | status patches |
@@ -23,12 +25,14 @@ pub mod daemon_set;
 pub(crate) mod deployment;
 mod history;
 mod order;
+pub(crate) mod replacement;
 pub(crate) mod replica_set;
 mod replicas;
 pub(crate) mod replication_controller;
 mod revisions;
 pub mod rollout_limits;
 mod spec_and_status;
+pub(crate) mod stand_ins;
 pub(crate) mod stateful_set;
 mod status;
 mod strategy;

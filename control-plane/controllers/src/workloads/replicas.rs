@@ -2,6 +2,7 @@
 //!
 //! Adopts and releases pods by controller reference, creates missing pods, deletes excess ones (ranked by `order.rs`)
 //! and updates the status. Terminating and terminated pods are not counted, so their replacements do not wait for them.
+//! A pod and its stand-ins count as one (`stand_ins.rs`).
 //!
 //! # Why no pod is created twice
 //!
@@ -10,23 +11,32 @@
 //! leader fails with "already exists" instead of adding a pod. Deletions are conditional on UID and revision.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use xebec_model::pod::outage::STAND_IN_FOR;
 
 use super::adoption::{WorkloadKind, claim};
+use super::stand_ins::{Replicas, charge_budgets};
 use super::{order, status, template};
 use crate::action::{Action, EventType, ObjectEvent, Outcome};
 use crate::key::Key;
 use crate::names::ChildNames;
 use crate::resource::{ObjectRef, Resource};
+use crate::state::outages::NodeHealth;
 use crate::state::replica::Replica;
-use crate::state::{ClusterState, Entry, Transition};
+use crate::state::{ClusterState, Entry, Phase, Transition};
 use crate::time::ClockReading;
 use crate::workloads::spec_and_status::SpecAndStatus;
 
 /// Maximum number of pods created or deleted per reconcile. The rest follow once these changes are observed.
 const BURST: usize = 500;
+/// The wait before pods that have failed twice in a row are replaced. It doubles with each further failure.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// How often a disruption budget that allows no deletion is checked again.
+const BUDGET_RETRY: Duration = Duration::from_secs(2);
 
 /// A workload kind that only maintains a number of pods.
 pub(crate) struct ReplicatedKind {
@@ -54,6 +64,7 @@ struct ReplicatedWorkload<'a> {
     spec: ReplicatedSpec,
     status: Value,
     pods: Vec<Replica<'a>>,
+    replicas: Replicas<'a>,
 }
 
 impl<'a> ReplicatedWorkload<'a> {
@@ -62,7 +73,7 @@ impl<'a> ReplicatedWorkload<'a> {
     }
 
     fn active(&self) -> Vec<Replica<'a>> {
-        self.pods.iter().copied().filter(Replica::is_active).collect()
+        self.replicas.counted()
     }
 }
 
@@ -73,6 +84,10 @@ impl ReplicatedKind {
             change.sides().for_each(|pod| self.workloads.enqueue_owners(state, pod, keys));
         } else if change.object.resource == self.workloads.resource && change.after.is_some() {
             keys.insert(self.workloads.key(change.object));
+        } else if change.before.and_then(NodeHealth::of) != change.after.and_then(NodeHealth::of) {
+            for pod in state.pods_on(&change.object.name) {
+                self.workloads.enqueue_owners(state, pod, keys);
+            }
         }
     }
 
@@ -85,40 +100,105 @@ impl ReplicatedKind {
             return Outcome::default();
         };
         let claimed = claim(state, entry, selector, Resource::PODS);
-        let pods = claimed.owned.iter().copied().filter_map(Replica::read).collect();
-        let set = ReplicatedWorkload { kind: self, entry, spec, status, pods };
-        let scaling = if entry.is_deleting() { Vec::new() } else { scale(state, &set, &claimed.adopted) };
-        let mut outcome = Outcome::of(claimed.actions.into_iter().chain(scaling).collect());
+        let pods: Vec<Replica<'_>> = claimed.owned.iter().copied().filter_map(Replica::read).collect();
+        let active = pods.iter().copied().filter(Replica::is_active).collect();
+        let replicas = Replicas::new(state, active, spec.min_ready_seconds, now);
+        let set = ReplicatedWorkload { kind: self, entry, spec, status, pods, replicas };
+        let mut outcome = Outcome::of(claimed.actions);
+        if !entry.is_deleting() {
+            scale(state, &set, &claimed.adopted, now, &mut outcome);
+        }
         report(state, &set, now, &mut outcome);
         outcome
     }
 }
 
-fn scale(state: &ClusterState, set: &ReplicatedWorkload<'_>, adopted: &BTreeSet<&ObjectRef>) -> Vec<Action> {
+fn scale(
+    state: &ClusterState,
+    set: &ReplicatedWorkload<'_>,
+    adopted: &BTreeSet<&ObjectRef>,
+    now: ClockReading,
+    outcome: &mut Outcome,
+) {
     let active = set.active();
-    let missing = set.desired().saturating_sub(active.len());
-    if missing > 0 {
-        return create(state, set, missing.min(BURST));
+    let surplus = active.len().saturating_sub(set.desired());
+    if surplus > 0 {
+        let to_delete = order::pods_to_delete(active, surplus.min(BURST));
+        let pods = to_delete.into_iter().flat_map(|pod| set.replicas.members(pod));
+        outcome.actions.extend(pods.filter(|pod| !adopted.contains(&pod.entry.reference)).map(|pod| delete(set, &pod)));
+        return;
     }
-    let surplus = active.len() - set.desired();
-    let to_delete = order::pods_to_delete(active, surplus.min(BURST));
-    to_delete.iter().filter(|pod| !adopted.contains(&pod.entry.reference)).map(|pod| delete(set, pod)).collect()
+    let missing = (set.desired() - active.len()).min(BURST);
+    let stand_ins = set.replicas.uncovered(set.entry, outcome).into_iter().map(Some);
+    let new_pods: Vec<Option<&str>> = std::iter::repeat_n(None, missing).chain(stand_ins).take(BURST).collect();
+    if !new_pods.is_empty() {
+        match remaining_backoff(&set.pods, new_pods.len(), now) {
+            None => outcome.actions.extend(create(state, set, &new_pods)),
+            Some(wait) => {
+                let message = "Back-off replacing pods that keep failing; their status has the reason";
+                let event = set.entry.event(set.kind.component, EventType::Warning, "BackOff", message);
+                outcome.actions.push(Action::Emit(event));
+                outcome.requeue_within(Some(wait));
+            }
+        }
+    }
+    if adopted.is_empty() {
+        delete_relieved(state, set, now, outcome);
+    }
 }
 
-fn create(state: &ClusterState, set: &ReplicatedWorkload<'_>, missing: usize) -> Vec<Action> {
+/// Returns how much longer `missing` pods wait, because those that were created after the last ready one have failed.
+fn remaining_backoff(pods: &[Replica<'_>], missing: usize, now: ClockReading) -> Option<Duration> {
+    let failed = pods.iter().filter(|pod| pod.info.phase == Phase::Failed && !pod.entry.is_deleting());
+    let failures: Vec<_> = failed.filter_map(|pod| pod.entry.created()).collect();
+    let last_failure = *failures.iter().max()?;
+    let last_success = pods.iter().filter(|pod| pod.info.ready).filter_map(|pod| pod.entry.created()).max();
+    let attempts = failures.iter().filter(|created| Some(**created) >= last_success).count().checked_div(missing)?;
+    let doublings = u32::try_from(attempts.checked_sub(2)?).unwrap_or(u32::MAX);
+    let wait = xebec_backoff::delay(INITIAL_BACKOFF, MAX_BACKOFF, doublings);
+    // A creation time far in the future comes from a wrong clock.
+    now.until(last_failure, wait).filter(|remaining| *remaining <= wait + MAX_BACKOFF)
+}
+
+fn delete_relieved(state: &ClusterState, set: &ReplicatedWorkload<'_>, now: ClockReading, outcome: &mut Outcome) {
+    for pod in set.replicas.relieved(outcome).into_iter().take(BURST) {
+        match charge_budgets(state, pod, now) {
+            None => outcome.requeue_within(Some(BUDGET_RETRY)),
+            Some(steps) if steps.is_empty() => outcome.actions.push(delete(set, &pod)),
+            Some(mut steps) => {
+                steps.push(delete(set, &pod));
+                outcome.actions.push(Action::InOrder(steps));
+                // An outcome may change a budget only once.
+                return outcome.requeue_within(Some(BUDGET_RETRY));
+            }
+        }
+    }
+}
+
+/// Each of `new_pods` names the pod that it stands in for, if any.
+fn create(state: &ClusterState, set: &ReplicatedWorkload<'_>, new_pods: &[Option<&str>]) -> Vec<Action> {
     let owner = &set.entry.reference;
     let taken = |name: &str| state.is_pod_name_used(owner, name);
     let existing = set.pods.iter().map(|pod| &*pod.entry.reference.name);
     let meta = set.entry.meta();
     let names = ChildNames::after(&owner.name, &meta.uid, existing).of_generation(meta.generation);
-    names.take(missing, &taken).into_iter().map(|name| create_one(set, &name)).collect()
+    let names = names.take(new_pods.len(), &taken);
+    names.iter().zip(new_pods).map(|(name, original)| create_one(set, name, *original)).collect()
 }
 
-fn create_one(set: &ReplicatedWorkload<'_>, name: &str) -> Action {
-    let object = template::pod(&set.spec.template, set.entry, name);
+fn create_one(set: &ReplicatedWorkload<'_>, name: &str, original: Option<&str>) -> Action {
+    let mut object = template::pod(&set.spec.template, set.entry, name);
+    let mut message = format!("Created pod: {name}");
+    if let Some(original) = original {
+        object["metadata"]["annotations"][STAND_IN_FOR] = json!(original);
+        message = format!("{message}, as a stand-in for {original}, whose node is down");
+    } else if let Some(annotations) = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        // In a template that was copied from a stand-in, it would make all pods count as one.
+        annotations.remove(STAND_IN_FOR);
+    }
     let namespace = set.entry.reference.namespace.to_string();
     let create = Action::Create { resource: Resource::PODS, namespace, object };
-    create.with_event(event(set, "SuccessfulCreate", format!("Created pod: {name}")))
+    create.with_event(event(set, "SuccessfulCreate", message))
 }
 
 fn delete(set: &ReplicatedWorkload<'_>, pod: &Replica<'_>) -> Action {

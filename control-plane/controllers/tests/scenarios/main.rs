@@ -11,6 +11,7 @@ mod deletion;
 mod device_claims;
 mod network;
 mod nodes;
+mod outages;
 mod policy;
 mod storage;
 #[path = "../support/mod.rs"]

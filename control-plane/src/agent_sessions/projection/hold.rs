@@ -4,6 +4,9 @@
 //! its rules. The deletion is therefore withheld from the pod's node until all nodes have acknowledged the endpoint
 //! change, or [`MAX_HOLD`] has passed. Rolling updates and drains thus lose no requests, and a stuck node causes only a
 //! bounded delay. A node's acknowledgement also covers its ingress proxy.
+//!
+//! A new pod that may share a volume with a held pod is withheld too. If it overtook the deletion, its node would take
+//! the two for pods that share the volume on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,11 +38,13 @@ pub(super) struct Holds {
     pods: BTreeMap<PodKey, Hold>,
     ends: BTreeSet<(Millis, PodKey)>,
     removed_in: BTreeSet<(u64, PodKey)>,
+    /// New pods, each with the held pods that it follows.
+    successors: BTreeMap<PodKey, Vec<PodKey>>,
 }
 
 impl Holds {
     pub(super) fn hold(&mut self, pod: PodKey, node: String, now: Millis) {
-        if self.holds(&pod) {
+        if self.pods.contains_key(&pod) {
             return;
         }
         let end = now + MAX_HOLD;
@@ -48,7 +53,25 @@ impl Holds {
     }
 
     pub(super) fn holds(&self, pod: &PodKey) -> bool {
+        self.pods.contains_key(pod) || self.successors.contains_key(pod)
+    }
+
+    /// Whether the pod's deletion is being withheld.
+    pub(super) fn holds_deletion(&self, pod: &PodKey) -> bool {
         self.pods.contains_key(pod)
+    }
+
+    pub(super) fn hold_behind(&mut self, pod: PodKey, predecessors: Vec<PodKey>) {
+        self.successors.insert(pod, predecessors);
+    }
+
+    /// Ends the holds of new pods whose predecessors are no longer held, and returns these pods.
+    pub(super) fn release_successors(&mut self) -> Vec<PodKey> {
+        let is_free = |_: &PodKey, predecessors: &mut Vec<PodKey>| {
+            predecessors.retain(|pod| self.pods.contains_key(pod));
+            predecessors.is_empty()
+        };
+        self.successors.extract_if(.., is_free).map(|(pod, _)| pod).collect()
     }
 
     pub(super) fn forget(&mut self, pod: &PodKey) {

@@ -41,6 +41,7 @@ use xebec_apiserver::cache::Stored;
 use xebec_controllers::{ObjectRef, Resource};
 use xebec_model::Object;
 use xebec_model::pod::Referent;
+use xebec_model::pod::outage::is_persistent;
 use xebec_proto::v1::network_change::Change as NetworkItem;
 use xebec_proto::v1::node_down::Message;
 use xebec_proto::v1::{
@@ -161,7 +162,11 @@ impl Projection {
                 vec![Outgoing { to: Recipient::All, message: self.csi_drivers_message() }]
             }
             Resource::NODES => {
+                let known_nodes = self.network.node_count();
                 let mut outgoing = self.node(change, now);
+                if self.network.node_count() > known_nodes && lookup.is_subscribed(&change.object.name) {
+                    outgoing.extend(self.resend_volumes(&change.object.name, lookup));
+                }
                 outgoing.extend(to_each(change.revision, self.policies.node(change)));
                 outgoing
             }
@@ -209,7 +214,8 @@ impl Projection {
     ) -> Vec<Outgoing> {
         let mut outgoing = to_all(self.revision, self.node_batches.due(now));
         let released = self.holds.release(now, acknowledged);
-        let pods = released.iter().filter_map(|pod| self.pods.get(pod));
+        let successors = self.holds.release_successors();
+        let pods = released.iter().chain(&successors).filter_map(|pod| self.pods.get(pod));
         outgoing.extend(pods.map(|pods| self.pod_message(pods, lookup)));
         outgoing
     }
@@ -242,6 +248,14 @@ impl Projection {
         }
     }
 
+    /// A node that joins again gets its pods before its Node exists, and therefore without their volumes.
+    fn resend_volumes(&self, node: &str, lookup: &dyn Lookup) -> Vec<Outgoing> {
+        let pods =
+            self.pods.keys_on_node(node).filter(|pod| !self.holds.holds(pod)).filter_map(|pod| self.pods.get(pod));
+        let with_claims = pods.filter(|pod| references::claims(&pod.stored.object).next().is_some());
+        with_claims.map(|pod| self.pod_message(pod, lookup)).collect()
+    }
+
     fn pod(&mut self, change: &ObjectChange, now: Millis, lookup: &dyn Lookup) -> Vec<Outgoing> {
         let key = change.key();
         let update = self.pods.update(&key, change.current.as_ref());
@@ -258,6 +272,14 @@ impl Projection {
         let Some(bound) = bound else { return outgoing };
         if update.started_terminating && self.network.serves(&key) {
             self.holds.hold(key.clone(), bound.node.clone(), now);
+        }
+        if update.before.is_none() && self.holds.next_deadline().is_some() {
+            let has_data = |pod: &BoundPod| pod.stored.object.has_volume(is_persistent);
+            let held = self.pods.keys_on_node(&bound.node).filter(|pod| self.holds.holds_deletion(pod));
+            let predecessors: Vec<_> = held.filter(|pod| self.pods.get(pod).is_some_and(has_data)).cloned().collect();
+            if !predecessors.is_empty() && has_data(bound) {
+                self.holds.hold_behind(key.clone(), predecessors);
+            }
         }
         if update.should_send && !self.holds.holds(&key) && lookup.is_subscribed(&bound.node) {
             outgoing.push(self.pod_message(bound, lookup));

@@ -70,6 +70,10 @@ impl Pods {
         self.nodes.get(node).into_iter().flatten().filter_map(|key| self.pods.get(key))
     }
 
+    pub(super) fn keys_on_node(&self, node: &str) -> impl Iterator<Item = &PodKey> {
+        self.nodes.get(node).into_iter().flatten()
+    }
+
     /// Returns the pods that use this PersistentVolumeClaim.
     pub(super) fn with_claim(&self, claim: &RefKey) -> impl Iterator<Item = &BoundPod> {
         let all = self.users_of(claim).flat_map(move |node| self.on_node(node));

@@ -1,56 +1,72 @@
-//! A worker loses power. Its pods are replaced on the other worker, and none of their processes remain on it after it
-//! returns.
+//! A worker hangs or loses power. Stand-ins serve on the other worker. When it returns, the replicas are where they
+//! were, and no request fails on the way back.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use xebec_integration_tests::cluster::Cluster;
+use xebec_integration_tests::load::shop_traffic::ShopTraffic;
 use xebec_integration_tests::{containers, shop, wait};
 
-/// 4 s until the node is considered lost, 10 s of toleration, and pod startup. The rest is margin for a busy machine.
+/// 4 s until the node is considered lost, 10 s until stand-ins start, and pod startup. The rest is margin for a busy
+/// machine.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+
+type Fault = fn(&mut Cluster, usize) -> Result<()>;
 
 pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
+    lose_and_recover(cluster, Cluster::power_off, Cluster::power_on)
+}
+
+pub(crate) fn reboot(cluster: &mut Cluster) -> Result<()> {
+    lose_and_recover(cluster, Cluster::crash_worker, Cluster::boot_worker)
+}
+
+/// The shop's client is a bare pod that no controller would replace, so outages hit the other worker.
+pub(super) fn worker_without_visitor(cluster: &Cluster) -> Result<usize> {
+    let visitor = cluster.client().get(&["pod", "visitor", "-n", shop::NAMESPACE])?;
+    let index = cluster.workers.iter().position(|worker| visitor["spec"]["nodeName"] != worker.host.name.as_str());
+    index.context("the cluster has no second worker")
+}
+
+fn lose_and_recover(cluster: &mut Cluster, lose: Fault, recover: Fault) -> Result<()> {
     let client = cluster.client();
-    // The client is a bare pod that no controller would replace, so power off the other worker.
-    let client_pod = client.get(&["pod", "visitor", "-n", shop::NAMESPACE])?;
-    let surviving_node = client_pod["spec"]["nodeName"].as_str().context("the client pod has no node")?.to_owned();
-    let lost = cluster
-        .workers
-        .iter()
-        .position(|worker| worker.host.name != surviving_node)
-        .context("the cluster has no second worker")?;
+    let lost = worker_without_visitor(cluster)?;
     let lost_node = cluster.workers[lost].host.name.clone();
-    let before = shop::server_pods(&client)?
-        .into_iter()
-        .filter(|pod| pod["spec"]["nodeName"] == lost_node.as_str())
-        .collect::<Vec<_>>();
-    ensure!(!before.is_empty(), "no shop pod ran on {lost_node}");
-    cluster.power_off(lost)?;
-    let replaced = wait::until("the lost pods to be replaced", REPLACEMENT_TIMEOUT, || {
-        let shop_pods = shop::server_pods(&client)?;
-        let ready = shop_pods
-            .iter()
-            .filter(|pod| shop::is_ready(pod) && pod["spec"]["nodeName"] == surviving_node.as_str())
-            .count();
-        ensure!(ready == shop::REPLICAS, "{ready} of {} are ready on {surviving_node}", shop::REPLICAS);
-        Ok(())
+    let is_lost = |pod: &Value| pod["spec"]["nodeName"] == lost_node.as_str();
+    let names = |pods: &[Value]| pods.iter().map(|pod| pod["metadata"]["name"].clone()).collect::<Vec<_>>();
+    shop::wait_until_ready(&client, RECOVERY_TIMEOUT)?;
+    let before: Vec<Value> = shop::server_pods(&client)?.into_iter().filter(shop::is_ready).collect();
+    ensure!(before.iter().any(is_lost), "no shop pod ran on {lost_node}");
+    lose(cluster, lost)?;
+    let covered = wait::until("stand-ins to serve", REPLACEMENT_TIMEOUT, || {
+        let pods = shop::server_pods(&client)?;
+        let ready = pods.iter().filter(|pod| shop::is_ready(pod) && !is_lost(pod)).count();
+        ensure!(ready == shop::REPLICAS, "{ready} of {} are ready on the other worker", shop::REPLICAS);
+        Ok(pods)
     });
-    let survivor = cluster
-        .workers
-        .iter()
-        .find(|worker| worker.host.name == surviving_node)
-        .context("find the surviving worker")?;
-    let response = replaced.and_then(|()| shop::get_via_node_port(survivor.host.address));
-    cluster.power_on(lost)?;
+    let response = shop::get_via_node_port(cluster.workers[1 - lost].host.address);
+    recover(cluster, lost)?;
+    let during = covered?;
     response.context("request the shop's page after the node loss")?;
-    cluster.wait_until_nodes_are_ready(RECOVERY_TIMEOUT)?;
-    wait::until("the processes of the replaced pods to exit", RECOVERY_TIMEOUT, || {
-        for pod in &before {
-            let pids = containers::pids(pod, "/till")?;
-            ensure!(pids.is_empty(), "{} still runs as {pids:?}", pod["metadata"]["name"]);
-        }
-        Ok(())
-    })
+
+    let mut traffic = ShopTraffic::start_without(cluster, Some(lost))?;
+    let recovered = traffic.during("the way back", |_| {
+        wait::until("only the original pods to remain", RECOVERY_TIMEOUT, || {
+            let pods = shop::server_pods(&client)?;
+            ensure!(names(&pods) == names(&before) && pods.iter().all(shop::is_ready), "there are {:?}", names(&pods));
+            Ok(())
+        })
+    });
+    let (table, failures) = traffic.finish()?;
+    eprint!("{table}");
+    recovered?;
+    ensure!(failures.is_empty(), "requests failed: {failures:#?}");
+    for pod in during.iter().filter(|pod| !names(&before).contains(&pod["metadata"]["name"])) {
+        let pids = containers::pids(pod, "/till")?;
+        ensure!(pids.is_empty(), "{} still runs as {pids:?}", pod["metadata"]["name"]);
+    }
+    Ok(())
 }

@@ -28,16 +28,9 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     let objects = objects(&cluster.workers[0].host.name, address);
     client.run_with_input(&["create", "-f", "-"], &objects)?;
     let result = restarts(cluster, &client, address).and_then(|()| outages(cluster, &client));
-    result.and(client.run_with_input(&["delete", "-f", "-"], &objects).map(drop)).and(restore_shop(cluster, &client))
-}
-
-/// On a busy machine, the outage outlasts the toleration of the shop's visitor, which no controller replaces.
-fn restore_shop(cluster: &mut Cluster, client: &Client) -> Result<()> {
-    cluster.wait_until_nodes_are_ready(TIMEOUT)?;
-    wait::until("the shop to be complete", TIMEOUT, || {
-        shop::deploy(client)?;
-        shop::wait_until_ready(client, Duration::from_secs(5))
-    })
+    result.and(client.run_with_input(&["delete", "-f", "-"], &objects).map(drop))?;
+    // On a busy machine, the outage is long enough for stand-ins.
+    shop::wait_until_ready(&client, TIMEOUT * 2)
 }
 
 /// Returns an echo server on `node`, and a load balancer address that this node announces.

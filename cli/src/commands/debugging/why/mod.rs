@@ -21,6 +21,7 @@ mod service;
 mod termination;
 #[cfg(test)]
 mod tests;
+mod volume;
 mod workload;
 
 use anyhow::Result;
@@ -153,7 +154,10 @@ async fn explain_by_pods(
     let pods = pods::labelled(session, kinds, pods::selector_of(kind, object)?).await?;
     // Use the pod status alone to pick the worst pod, then examine only that one in detail.
     let present = pods.iter().filter(|pod| workload::is_relevant(object, pod) || workload::waits_for(object, pod));
-    let states = present.map(|pod| (pod::explain(&PodContext::from_pod(pod)).state, pod));
+    // On a node that is down, only the Ready condition of a pod changes.
+    let is_stranded =
+        |pod: &Value| pod_context::condition(pod, "Ready").is_some_and(|ready| ready["reason"] == "NodeNotReady");
+    let states = present.map(|pod| ((pod::explain(&PodContext::from_pod(pod)).state, is_stranded(pod)), pod));
     let worst = states.reduce(|worst, next| if next.0 > worst.0 { next } else { worst });
     let Some((_, pod)) = worst else {
         let stopped = if is_service { service::scaled_to_zero(session, kinds, object).await? } else { None };

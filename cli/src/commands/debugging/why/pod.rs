@@ -1,18 +1,20 @@
 //! Explains why a pod is not running or not ready, by running a list of checks and reporting the first finding.
 
 use serde_json::Value;
+use xebec_model::pod::outage::{DEFAULT_TOLERATION_SECONDS, FORMER_TOLERATION_SECONDS, OWN_TOLERATIONS, STAND_IN_FOR};
 
 use super::finding::{Finding, Health};
 use super::pod_context::{PodContext, condition, first_line, list, text};
 use super::{claim, container, reference, scheduling, termination};
 
 /// The order matters: a problem found by an earlier check can cause the ones found by later checks.
-const CHECKS: [fn(&PodContext<'_>) -> Option<Finding>; 9] = [
+const CHECKS: [fn(&PodContext<'_>) -> Option<Finding>; 10] = [
     terminating,
     memory_without_unit,
     finished,
     on_unavailable_node,
     unscheduled,
+    super::volume::withheld,
     setup_blocked,
     initialising,
     container_problem,
@@ -155,11 +157,22 @@ fn eviction_note(context: &PodContext<'_>) -> String {
     let toleration = list(context.pod, "/spec/tolerations").iter().find(applies);
     match (toleration.and_then(|toleration| toleration["tolerationSeconds"].as_u64()), taint) {
         (None, _) => String::new(),
+        (Some(seconds), Some(_)) if may_be_default(context.pod, seconds) => format!(
+            " The pod may still be running. By default it is evicted after about six minutes, unless it has a stand-in \
+             or can run nowhere else. If the machine is off for good, run `xebec taint node {} \
+             node.kubernetes.io/out-of-service:NoExecute`",
+            text(context.pod, "/spec/nodeName")
+        ),
         (Some(seconds), Some(_)) => format!(" If the node stays down, the pod is evicted after {seconds} s"),
         (Some(_), None) => {
             " While several nodes in its zone are down, eviction of the pod is delayed or suspended".to_owned()
         }
     }
+}
+
+fn may_be_default(pod: &Value, seconds: u64) -> bool {
+    let is_own = pod["metadata"]["annotations"].get(OWN_TOLERATIONS).is_some();
+    seconds == u64::from(DEFAULT_TOLERATION_SECONDS) || (seconds == u64::from(FORMER_TOLERATION_SECONDS) && !is_own)
 }
 
 fn unscheduled(context: &PodContext<'_>) -> Option<Finding> {
@@ -287,7 +300,10 @@ fn running(context: &PodContext<'_>) -> Finding {
     let last_termination =
         |status: &Value| Some(&status["lastState"]["terminated"]).filter(|last| last.is_object()).cloned();
     let Some((status, last)) = restarted.and_then(|status| Some((status, last_termination(status)?))) else {
-        return Finding::healthy("runs");
+        let original = context.pod["metadata"]["annotations"][STAND_IN_FOR].as_str();
+        return Finding::healthy(
+            original.map_or("runs".to_owned(), |name| format!("runs, as a stand-in for pod {name}")),
+        );
     };
     let (explanation, advice) = termination::explain(context, text(status, "/name"), &last);
     let times = if restarts(&status) == 1 { "a restart".to_owned() } else { format!("{} restarts", restarts(&status)) };

@@ -272,6 +272,12 @@ fn unreachable_or_deleted_node_is_explained() {
         &delayed,
     );
     node["spec"]["taints"] = json!([{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]);
+    check(
+        &PodContext { node: Some(&node), ..PodContext::from_pod(&pod) },
+        &format!("is not ready: {explanation}"),
+        &format!("{advice} The pod may still be running. By default it is evicted after about six minutes"),
+    );
+    pod["metadata"]["annotations"] = json!({"xebec.dev/own-tolerations": "true"});
     let advice = format!("{advice} If the node stays down, the pod is evicted after 10 s");
     check(
         &PodContext { node: Some(&node), ..PodContext::from_pod(&pod) },
@@ -446,4 +452,24 @@ fn pod_waiting_for_an_external_provisioner_is_explained() {
         &format!("is not scheduled: its claim data is not bound: {detail}"),
         "Check that the provisioner is running",
     );
+}
+
+#[test]
+fn pod_that_waits_for_a_volume_is_not_blamed() {
+    let cases = [
+        ("volume \"v\" is still in use by pod a: this pod starts when that one has stopped", "Wait"),
+        ("cannot open /d of volume \"v\": the directory is missing", "Check the volume's directory or disk on node n1"),
+    ];
+    for (message, advice) in cases {
+        let pod = json!({"spec": {"nodeName": "n1"}, "status": {"phase": "Running", "message": message}});
+        check(&PodContext::from_pod(&pod), &format!("is not running: {message}"), advice);
+    }
+}
+
+#[test]
+fn failed_pod_explains_its_workload_until_it_is_replaced() {
+    for (existing, is_relevant) in [(0, true), (1, false)] {
+        let deployment = json!({"kind": "Deployment", "spec": {"replicas": 1}, "status": {"replicas": existing}});
+        assert_eq!(super::workload::is_relevant(&deployment, &json!({"status": {"phase": "Failed"}})), is_relevant);
+    }
 }

@@ -111,10 +111,15 @@ fn failed_create(object: &Value, events: &[Value]) -> Option<Finding> {
 }
 
 /// Whether a pod is relevant to its workload's state. Terminating and replaced pods are not, but a Job's finished pods
-/// are.
+/// are, and so are failed pods whose replacement is backing off.
 pub(super) fn is_relevant(object: &Value, pod: &Value) -> bool {
     let is_finished = Phase::of_value(pod).is_final();
-    pod["metadata"]["deletionTimestamp"].is_null() && (!is_finished || object["kind"] == "Job")
+    let lacks_pods =
+        object["status"]["replicas"].as_u64().unwrap_or(0) < object["spec"]["replicas"].as_u64().unwrap_or(0);
+    let is_unreplaced = lacks_pods
+        && ready(object).is_some_and(|(ready, desired)| ready < desired)
+        && Phase::of_value(pod) == Phase::Failed;
+    pod["metadata"]["deletionTimestamp"].is_null() && (!is_finished || is_unreplaced || object["kind"] == "Job")
 }
 
 /// Whether a workload lacks pods and creates none until this terminating one is gone.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use xebec_model::Status;
 use xebec_model::fit::{NOT_READY, UNREACHABLE};
+use xebec_model::pod::outage::{FORMER_TOLERATION_SECONDS, OWN_TOLERATIONS};
+use xebec_model::value::list;
 
 use crate::admission::{Admission, AdmissionRequest};
 
@@ -32,6 +34,7 @@ impl Admission for DefaultTolerations {
         if !request.creates("pods") && !request.updates("pods") {
             return Ok(());
         }
+        mark_own_tolerations(request.object, request.old);
         let Some(spec) = request.object.get_mut("spec").and_then(Value::as_object_mut) else { return Ok(()) };
         let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
         let Some(tolerations) = tolerations.as_array_mut() else { return Ok(()) };
@@ -45,6 +48,26 @@ impl Admission for DefaultTolerations {
         }
         Ok(())
     }
+}
+
+/// Annotates a pod that asks for the time that used to be the default, so that controllers take it literally.
+fn mark_own_tolerations(pod: &mut Value, old: Option<&Value>) {
+    let is_marked = |pod: &Value| pod["metadata"]["annotations"].get(OWN_TOLERATIONS).is_some();
+    let is_inherited = old.is_some_and(|old| has_former_default(old) && !is_marked(old));
+    if !has_former_default(pod) || is_inherited {
+        return;
+    }
+    let Some(metadata) = pod.get_mut("metadata").and_then(Value::as_object_mut) else { return };
+    if let Some(annotations) = metadata.entry("annotations").or_insert_with(|| json!({})).as_object_mut() {
+        annotations.insert(OWN_TOLERATIONS.to_owned(), json!("true"));
+    }
+}
+
+fn has_former_default(pod: &Value) -> bool {
+    list(pod, "/spec/tolerations").iter().any(|toleration| {
+        toleration["tolerationSeconds"] == FORMER_TOLERATION_SECONDS
+            && TAINTS.iter().any(|taint| tolerates(toleration, taint))
+    })
 }
 
 /// An empty key tolerates every taint, an empty effect every effect.

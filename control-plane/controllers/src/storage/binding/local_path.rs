@@ -6,7 +6,7 @@
 
 use serde_json::{Value, json};
 use xebec_model::provisioning::StorageClassInfo;
-use xebec_model::storage::{ClaimInfo, LOCAL_PATH, PROVISIONED_BY, SELECTED_NODE};
+use xebec_model::storage::{ClaimInfo, LOCAL_PATH, PROVISIONED_BY, SELECTED_NODE, USED};
 
 use super::provision::PROVISIONING_FAILED;
 use super::{event, patch};
@@ -55,7 +55,8 @@ fn volume(
     [node, hostname, directory]: [&str; 3],
 ) -> Value {
     let ObjectRef { namespace, name: claim_name, .. } = &entry.reference;
-    let mut metadata = json!({"name": name, "annotations": {PROVISIONED_BY: LOCAL_PATH, SELECTED_NODE: node}});
+    let mut metadata =
+        json!({"name": name, "annotations": {PROVISIONED_BY: LOCAL_PATH, SELECTED_NODE: node, USED: "false"}});
     if class.reclaim_policy == "Delete" {
         metadata["finalizers"] = json!([LOCAL_PATH]);
     }

@@ -15,6 +15,7 @@ mod bound;
 mod claim;
 mod local_path;
 mod provision;
+mod usage;
 mod volume;
 
 use std::collections::BTreeSet;
@@ -54,6 +55,9 @@ pub(crate) fn interest(state: &ClusterState, change: &Transition<'_>, keys: &mut
             let pod = change.after.filter(is_new_or_scheduled).and_then(|pod| pod.facts.pod());
             let claims = pod.into_iter().flat_map(PodInfo::claims).map(|name| object.sibling(Resource::CLAIMS, name));
             claims.filter(|claim| is_waiting(state, claim)).for_each(|claim| enqueue(&claim));
+            for volume in usage::newly_used(state, change) {
+                enqueue(&volume);
+            }
         }
         Resource::STORAGE_CLASSES => {
             let waiting = [Some(&*object.name), None].into_iter().flat_map(|class| state.waiting_claims(class));

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use xebec_model::storage::BOUND_BY_CONTROLLER;
 
-use super::{claim_of, event, local_path, patch, patch_status};
+use super::{claim_of, event, local_path, patch, patch_status, usage};
 use crate::action::{Action, EventType, Outcome};
 use crate::state::{ClusterState, Entry, VolumeInfo};
 use crate::time::ClockReading;
@@ -35,7 +35,7 @@ pub(super) fn reconcile(state: &ClusterState, entry: &Entry, volume: &VolumeInfo
         }
         ClaimState::BoundElsewhere | ClaimState::Deleted => reclaim(entry, volume, now),
     });
-    Outcome::of(action.into_iter().collect())
+    Outcome::of(action.or_else(|| usage::mark_used(state, entry, volume)).into_iter().collect())
 }
 
 fn claim_state(state: &ClusterState, entry: &Entry, volume: &VolumeInfo) -> ClaimState {

@@ -6,6 +6,7 @@ use xebec_model::{KindDescriptor, LabelSelector, Subresource};
 use super::Autoscaler;
 use crate::resource::Resource;
 use crate::state::{ClusterState, Entry};
+use crate::workloads::stand_ins;
 
 pub(super) struct ScaleTarget<'a> {
     pub(super) entry: &'a Entry,
@@ -39,10 +40,11 @@ impl<'a> ScaleTarget<'a> {
         Ok(Self { entry, replicas: number(&scale, "/spec/replicas").unwrap_or(0), selector })
     }
 
-    /// Returns the target's pods, except those that are terminating or finished.
+    /// Returns the target's pods, except those that are terminating, finished or covered by a stand-in.
     pub(super) fn pods(&self, state: &'a ClusterState) -> Vec<&'a Entry> {
         let mut pods = state.pods_selected(&self.entry.reference.namespace, &self.selector);
         pods.retain(|pod| !pod.is_deleting() && pod.facts.pod().is_some_and(|info| !info.phase.is_final()));
+        stand_ins::drop_covered(&mut pods);
         pods
     }
 

@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use rollout::{DeploymentSpec, Rollout};
 use serde::Deserialize;
 use serde_json::Value;
+use xebec_model::object::SpecOf;
 
 use crate::action::{Action, Outcome};
 use crate::key::{Controller, Key};
@@ -92,4 +93,11 @@ pub(crate) fn rollout_limits(spec: &Value) -> Option<[usize; 2]> {
     let spec = DeploymentSpec::deserialize(spec).ok().filter(|spec| !spec.paused)?;
     let max_unavailable = if spec.recreates() { spec.desired_replicas() } else { spec.max_unavailable() };
     Some([spec.max_surge(), max_unavailable].map(|pods| usize::try_from(pods).unwrap_or_default()))
+}
+
+/// Whether a Deployment's strategy allows more pods than its replicas.
+pub(crate) fn may_surge(deployment: &Entry) -> bool {
+    let spec = deployment.object.decode::<SpecOf<DeploymentSpec>>().ok().and_then(|deployment| deployment.spec);
+    // A percentage of no replicas would be zero.
+    spec.is_some_and(|spec| DeploymentSpec { replicas: spec.replicas.max(Some(1)), ..spec }.max_surge() > 0)
 }

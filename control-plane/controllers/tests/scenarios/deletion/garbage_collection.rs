@@ -359,6 +359,7 @@ fn pod_that_must_not_run_twice_is_force_deleted_only_when_the_node_is_out_of_ser
         job("judged", json!({"podFailurePolicy": {"rules": []}})),
         claim("of-a-node", "ReadWriteOnce"),
         claim("of-a-pod", "ReadWriteOncePod"),
+        terminating("stateless", json!({})),
         terminating("any", owned_by_job("any")),
         terminating("once", owned_by_job("once")),
         terminating("judged", owned_by_job("judged")),
@@ -370,15 +371,20 @@ fn pod_that_must_not_run_twice_is_force_deleted_only_when_the_node_is_out_of_ser
         let output = cluster.describe_reconcile(Controller::PodGc, &ObjectRef::new(Resource::PODS, "default", name));
         output.contains(&format!("delete pods/default/{name} grace 0"))
     };
-    for (name, expect) in
-        [("any", true), ("once", false), ("judged", false), ("beside-others", true), ("by-itself", false)]
-    {
+    for (name, expect) in [
+        ("stateless", true),
+        ("any", false),
+        ("once", false),
+        ("judged", false),
+        ("beside-others", false),
+        ("by-itself", false),
+    ] {
         assert_eq!(is_force_deleted(&cluster, name), expect, "{name}");
     }
     let taint = json!([{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]);
     cluster.edit(&ObjectRef::cluster(Resource::NODES, "n1"), json!({"spec": {"taints": taint}}));
     assert!(
-        ["once", "judged", "by-itself"].iter().all(|name| is_force_deleted(&cluster, name)),
+        ["any", "once", "judged", "beside-others", "by-itself"].iter().all(|name| is_force_deleted(&cluster, name)),
         "the node is out of service"
     );
 }

@@ -243,7 +243,7 @@ fn local_path_volume_is_provisioned_on_the_selected_node() {
     check_claim(
         [claim(selected_node("n1")), local_path_class(), local_path_node("n1")],
         expect![[r#"
-            create persistentvolumes//pvc-uid-of-claim {"metadata":{"annotations":{"pv.kubernetes.io/provisioned-by":"xebec.dev/local-path","volume.kubernetes.io/selected-node":"n1"},"finalizers":["xebec.dev/local-path"]},"spec":{"accessModes":["ReadWriteOnce"],"capacity":{"storage":"1Gi"},"claimRef":{"apiVersion":"v1","kind":"PersistentVolumeClaim","name":"data","namespace":"default","uid":"uid-of-claim"},"local":{"path":"/data/storage/pvc-uid-of-claim"},"nodeAffinity":{"required":{"nodeSelectorTerms":[{"matchExpressions":[{"key":"kubernetes.io/hostname","operator":"In","values":["n1"]}]}]}},"persistentVolumeReclaimPolicy":"Delete","storageClassName":"disk"}}
+            create persistentvolumes//pvc-uid-of-claim {"metadata":{"annotations":{"pv.kubernetes.io/provisioned-by":"xebec.dev/local-path","volume.kubernetes.io/selected-node":"n1","xebec.dev/used":"false"},"finalizers":["xebec.dev/local-path"]},"spec":{"accessModes":["ReadWriteOnce"],"capacity":{"storage":"1Gi"},"claimRef":{"apiVersion":"v1","kind":"PersistentVolumeClaim","name":"data","namespace":"default","uid":"uid-of-claim"},"local":{"path":"/data/storage/pvc-uid-of-claim"},"nodeAffinity":{"required":{"nodeSelectorTerms":[{"matchExpressions":[{"key":"kubernetes.io/hostname","operator":"In","values":["n1"]}]}]}},"persistentVolumeReclaimPolicy":"Delete","storageClassName":"disk"}}
             then emit event persistentvolumeclaims/default/data Normal ProvisioningSucceeded: Successfully provisioned volume pvc-uid-of-claim
         "#]],
     );

@@ -262,6 +262,20 @@ fn parallel_update_replaces_unready_pods_first() {
 }
 
 #[test]
+fn parallel_update_replaces_unready_pods_with_data_one_at_a_time() {
+    let recovering = with(not_ready(), json!({"spec": {"volumes": [{"name": "data", "emptyDir": {}}]}}));
+    let pending = with(recovering.clone(), json!({"status": {"phase": "Pending"}}));
+    for (state, last_revision, deleted) in [(&recovering, 1, 1), (&recovering, 2, 0), (&pending, 1, 3)] {
+        let parallel = json!({"spec": {"podManagementPolicy": "Parallel"}, "status": {"currentRevision": "db-r1"}});
+        let objects = [stateful_set(3, "db:2", parallel), revision(1, "db:1"), revision(2, "db:2")];
+        let pods =
+            [(0, 1), (1, 1), (2, last_revision)].map(|(ordinal, revision)| set_pod(ordinal, revision, state.clone()));
+        let actions = Cluster::of(objects.into_iter().chain(pods)).describe_reconcile(Controller::StatefulSet, &db());
+        assert_eq!(actions.matches("delete pods/").count(), deleted, "{actions}");
+    }
+}
+
+#[test]
 fn max_unavailable_percentage_rounds_down_to_at_least_one() {
     for (max_unavailable, replicas, expected) in
         [("50%", 3, 1), ("50%", 5, 2), ("10%", 25, 2), ("10%", 5, 1), ("100%", 5, 5)]

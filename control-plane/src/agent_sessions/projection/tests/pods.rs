@@ -127,3 +127,23 @@ fn references_are_sent_only_to_nodes_that_use_them() {
     );
     scenario.put(with(settings, "/metadata/name", json!("unused")), expect![""]);
 }
+
+#[test]
+fn pod_with_a_volume_does_not_overtake_a_held_deletion() {
+    let volumes = json!([{"name": "data", "hostPath": {"path": "/data"}}]);
+    let with_data = |name: &str, node: &str| with(pod(name, node, name), "/spec/volumes", volumes.clone());
+    let mut scenario = scenario();
+    let deleted = with(with_data("b", "n1"), "/metadata/deletionTimestamp", json!("2026-01-01T00:00:00Z"));
+    for object in [with_data("b", "n1"), service(), slice(&[("b", true)]), deleted] {
+        scenario.put_at(0, object);
+    }
+    assert_eq!(scenario.put_at(0, with_data("a", "n1")), []);
+    assert_eq!(scenario.put_at(0, with_data("elsewhere", "n2")).len(), 1);
+    assert_eq!(scenario.put_at(0, pod("stateless", "n1", "u")).len(), 1);
+    scenario.release(9_999, 0, expect![""]);
+    let expected = expect![[r#"
+        n1: assigned "b"@4 terminating []
+        n1: assigned "a"@5 []
+    "#]];
+    scenario.release(10_000, 0, expected);
+}

@@ -104,3 +104,14 @@ fn a_deleted_volumes_directory_is_removed_by_its_node_once_it_is_released() {
     scenario.delete(Resource::VOLUMES, "pvc-1", expect![""]);
     assert_eq!(removals_in_sync(&mut scenario, "n1"), 0);
 }
+
+#[test]
+fn pod_with_a_claim_is_sent_again_when_its_node_registers() {
+    let mut scenario = scenario();
+    let volumes = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]);
+    scenario.put_at(0, with(pod("db", "n1", "u1"), "/spec/volumes", volumes));
+    scenario.put_at(0, pod("web", "n1", "u2"));
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}});
+    let sent = lines(&scenario.put_at(0, node));
+    assert!(sent.contains("assigned \"db\"") && !sent.contains("web"), "{sent}");
+}

@@ -63,12 +63,6 @@ pub(crate) fn interest(state: &ClusterState, change: &Transition<'_>, keys: &mut
     }
 }
 
-/// Whether `owner` is a Job that replaces its pods only after they have fully terminated.
-pub(crate) fn replaces_only_terminated_pods(owner: &Entry) -> bool {
-    let job = (owner.reference.resource == Resource::JOBS).then(|| owner.object.decode::<SpecAndStatus<JobSpec>>());
-    job.is_some_and(|job| job.is_ok_and(|job| !job.spec.replaces_terminating()))
-}
-
 /// Whether a pod still has the tracking finalizer although no Job controls it.
 fn is_tracked_orphan(state: &ClusterState, pod: &Entry) -> bool {
     let job = || state.by_uid(pod.controller_uid()?).filter(|owner| owner.reference.resource == Resource::JOBS);

@@ -8,13 +8,15 @@
 //! background, on every master: CA rotation, the history
 //! ```
 
+mod grpc;
+
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tonic::service::Routes;
 use xebec_apiserver::admission::webhooks::{WebhookDeps, WebhookMetrics, Webhooks};
 use xebec_apiserver::admission::{
     Admission, CertificateSigners, NoEscalation, NodeRestriction, PodCertificates, TrustBundleSigners,
@@ -39,13 +41,6 @@ use xebec_apiserver::{admission, aggregation, flow_control, rest};
 use xebec_controllers::Settings;
 use xebec_history::Location;
 use xebec_proto::task::TaskTrackerExt;
-use xebec_proto::v1::bootstrap_server::BootstrapServer;
-use xebec_proto::v1::cluster_server::ClusterServer;
-use xebec_proto::v1::history_server::HistoryServer;
-use xebec_proto::v1::liveness_server::LivenessServer;
-use xebec_proto::v1::nodes_server::NodesServer;
-use xebec_proto::v1::objects_server::ObjectsServer;
-use xebec_proto::v1::users_server::UsersServer;
 use xebec_store::Store;
 
 use super::ca_rotation::{CaRotator, TrustDistributor};
@@ -59,7 +54,7 @@ use super::in_flight::InFlight;
 use super::leader::certificate_signer::CertificateSigner;
 use super::leader::certificate_warnings::CertificateWarnings;
 use super::leader::leader_objects::LeaderObjects;
-use super::liveness_relay::{LivenessRelay, LivenessService};
+use super::liveness_relay::LivenessRelay;
 use super::master_addresses::MasterAddresses;
 use super::master_file::MasterFile;
 use super::node_watch::node_reports;
@@ -69,34 +64,22 @@ use super::serving::ServingMonitor;
 use super::slow_clients::SlowClientMonitor;
 use super::startup::{network_settings, networks};
 use super::store_quota::QuotaMonitor;
-use super::view::ClusterView;
 use super::{cluster_id, snapshots};
 use crate::agent_sessions::{NodeHub, NodeHubConfig, NodeStreams};
-use crate::bootstrap::admit::Admitter;
 use crate::bootstrap::names::Names;
-use crate::bootstrap::service::BootstrapService;
-use crate::bootstrap::tokens::Tokens;
 use crate::cluster::certificates::Certificates;
 use crate::cluster::peers::MasterClient;
 use crate::cluster::quota::StoreQuota;
-use crate::cluster::service::ClusterService;
-use crate::cluster::snapshots::SnapshotManager;
 use crate::controller_manager::RuntimeDeps;
-use crate::grpc::{HistoryService, ObjectsService};
+use crate::grpc::HistoryService;
 use crate::pki::{OwnCertificates, Pki};
-use crate::users::UsersService;
 use crate::warnings::Warnings;
 use crate::{acme, controller_manager, manifests, safe_rollouts};
-
-/// Enough for three signing requests and some names. Unauthenticated clients can send this request.
-const MAX_JOIN_REQUEST: usize = 64 * 1024;
-
-/// The size limit of one message from a node: a pod status, the node's conditions, or a stream frame.
-const MAX_NODE_MESSAGE: usize = 1024 * 1024;
 
 /// The inputs from which a master is assembled.
 pub(super) struct Assembly<'a> {
     pub(super) config: &'a ServerConfig,
+    pub(super) configured_toleration: Option<Duration>,
     pub(super) file: &'a MasterFile,
     pub(super) pki: &'a Arc<Pki>,
     pub(super) own_certificates: &'a Arc<OwnCertificates>,
@@ -158,7 +141,8 @@ impl Assembly<'_> {
         tasks.spawn_boxed(self.certificate_warnings(&registry, &certificates).run(shutdown.clone()));
         let aggregator = self.aggregator(&registry, &dialler, (tasks, &mut monitored_tasks), shutdown);
         let runtime = self.runtime(&registry, &hub, &aggregator, &trust_distributor);
-        let controllers = tasks.spawn_boxed(controller_manager::run(runtime, shutdown.clone().cancelled_owned()));
+        let terms = controller_manager::run_terms(runtime, self.configured_toleration);
+        let controllers = tasks.spawn_boxed(shutdown.clone().run_until_cancelled_owned(terms));
         monitored_tasks.insert(Task::Controllers, controllers.abort_handle());
         tasks.spawn_boxed(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
         tasks.spawn_boxed(manifests::run(self.manifests(&registry), shutdown.clone()));
@@ -406,55 +390,6 @@ impl Assembly<'_> {
             authentication: trust_distributor.aggregated_api_config(),
             synced_revisions: Vec::new(),
         }
-    }
-
-    fn grpc(
-        &self,
-        authorizer: &Arc<dyn Authorizer>,
-        registry: &Registry,
-        hub: &NodeHub,
-        history: HistoryService,
-        (certificates, snapshots, quota): (Arc<Certificates>, Arc<SnapshotManager>, Arc<StoreQuota>),
-    ) -> Router {
-        let (streams, masters) = (Arc::new(hub.clone()), self.masters.clone());
-        let objects = ObjectsService { registry: registry.clone(), streams, masters };
-        let (usage, cache) = (hub.clone(), self.cache.clone());
-        let tokens = Tokens::new(self.store.clone(), self.pki.clone());
-        let view = ClusterView { store: self.store.clone(), cache: self.cache.clone(), file: self.file.clone() };
-        let names = Names::new(Arc::new(self.store.clone()));
-        let admitter = Admitter::new(self.pki.clone());
-        let bootstrap = BootstrapService::new(tokens.clone(), names.clone(), admitter, Arc::new(view));
-        let cluster = ClusterService {
-            store: self.store.clone(),
-            tokens,
-            names,
-            authorizer: authorizer.clone(),
-            masters: self.client.clone(),
-            name: self.file.name.clone(),
-            supersedes: self.file.supersedes.clone(),
-            certificates,
-            usage: Arc::new(move || usage.usage()),
-            recovery: self.recovery.clone(),
-            snapshots,
-            quota,
-            manifests: Arc::new(move || manifests::manifest_errors(&cache)),
-            pki: self.pki.clone(),
-            beginning: Mutex::default(),
-        };
-        let users = UsersService {
-            store: self.store.clone(),
-            registry: registry.clone(),
-            authorizer: authorizer.clone(),
-            pki: self.pki.clone(),
-        };
-        let routes = Routes::new(BootstrapServer::new(bootstrap).max_decoding_message_size(MAX_JOIN_REQUEST))
-            .add_service(ClusterServer::new(cluster))
-            .add_service(LivenessServer::new(LivenessService::new(self.store, hub, authorizer)))
-            .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
-            .add_service(HistoryServer::new(history))
-            .add_service(UsersServer::new(users))
-            .add_service(ObjectsServer::new(objects));
-        cluster_id::with_header(routes.into_axum_router(), &self.file.cluster_id)
     }
 
     /// Starts the tasks that track aggregated APIs and maintain the APIServices of the built-in APIs.
