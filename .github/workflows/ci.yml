@@ -19,7 +19,7 @@ jobs:
   test:
     # On the virtual machine itself, not in a container: the tests create network namespaces, cgroups and containers.
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -1,7 +1,7 @@
 //! Third-party clients, packaged or built from source at pinned versions: three releases of kubectl, helm, and one
 //! test client each for client-go, kube-rs and the Python client.
 //!
-//! The sources and pins are in `integration-tests/clients/`, and build output goes to `target/clients/`. [`ensure`]
+//! The sources and pins are in `integration-tests/clients/`, and build output goes to `target/clients/`. [`ensure()`]
 //! compiles nothing, and serves every test that does not depend on an exact version.
 
 pub(crate) mod go;
