@@ -1,4 +1,4 @@
-//! Tells whether the agent is in the middle of a full sync. Until it has applied the end of one, a pod that seems
+//! Tracks whether the agent is in the middle of a full sync. Until it has applied the end of one, a pod that seems
 //! wanted may in fact be deleted.
 
 use std::sync::Arc;

@@ -8,6 +8,7 @@ use xebec_model::fit::{NOT_READY, UNREACHABLE};
 
 use super::MonitoredNode;
 use crate::action::Action;
+use crate::state::outages::is_outage_taint;
 use crate::state::{NodeInfo, Readiness};
 use crate::time::ClockReading;
 
@@ -46,9 +47,12 @@ pub(super) fn is_retained(taint: &Taint, desired: &[StateTaint]) -> bool {
 
 /// Returns when the `not-ready` or `unreachable` taint with effect `NoExecute` was added, if the node has one.
 pub(super) fn evicting_since(info: &NodeInfo) -> Option<Timestamp> {
-    let is_readiness_taint =
-        |taint: &&Taint| taint.effect == "NoExecute" && [NOT_READY, UNREACHABLE].contains(&taint.key.as_str());
-    info.taints.iter().filter(is_readiness_taint).filter_map(|taint| taint.time_added.as_ref()).map(|time| time.0).min()
+    info.taints
+        .iter()
+        .filter(|taint| is_outage_taint(taint))
+        .filter_map(|taint| taint.time_added.as_ref())
+        .map(|time| time.0)
+        .min()
 }
 
 /// Returns the taints for the node's state. `may_evict` is whether pods may be evicted if the node is not ready.

@@ -32,12 +32,16 @@ pub(super) fn advance(set: &StatefulSetContext<'_>) -> Vec<Action> {
         remaining.is_some()
     };
     let due = ready.into_iter().take(budget).take_while(leaves_enough_available);
-    replaceable(set, unready).into_iter().chain(due).map(|pod| delete(set, pod)).collect()
+    replaceable(set, unready, required).into_iter().chain(due).map(|pod| delete(set, pod)).collect()
 }
 
 /// Returns the unready pods to replace now. Those that run with data may be recovering, or hold its only copies, so no
 /// more than `maxUnavailable` of them are being replaced at a time.
-fn replaceable<'a, 'b>(set: &StatefulSetContext<'_>, unready: Vec<&'a Replica<'b>>) -> Vec<&'a Replica<'b>> {
+fn replaceable<'a, 'b>(
+    set: &StatefulSetContext<'_>,
+    unready: Vec<&'a Replica<'b>>,
+    required: usize,
+) -> Vec<&'a Replica<'b>> {
     let (with_data, mut pods): (Vec<_>, Vec<_>) = unready.into_iter().partition(|pod| {
         pod.info.phase != Phase::Pending
             && pod.entry.object.has_volume(|volume| is_persistent(volume) || volume.empty_dir.is_some())
@@ -45,7 +49,6 @@ fn replaceable<'a, 'b>(set: &StatefulSetContext<'_>, unready: Vec<&'a Replica<'b
     let is_settled =
         |pod: &Replica<'_>| pod.is_active() && (set.is_available(pod) || !set.revisions.is_latest(pod.entry));
     let settled = set.desired_pods().filter(|(_, pod)| is_settled(pod)).count();
-    let required = usize::try_from(set.replicas() - set.max_unavailable()).unwrap_or(0);
     let budget = settled.saturating_sub(required + pods.len());
     pods.extend(with_data.into_iter().take(budget));
     pods
