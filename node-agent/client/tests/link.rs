@@ -309,7 +309,8 @@ async fn heartbeats_follow_the_interval_set_by_the_master() {
     let started = Instant::now();
     let mut fixture = fixture_with_heartbeats(2_000).await;
     fixture.other.wait_for(|event| *event == MasterEvent::Heartbeat).await;
-    assert!(started.elapsed() >= Duration::from_secs(2), "{:?}", started.elapsed());
+    // Heartbeats are aligned to 50 ms of the wall clock, so the second may be that much early.
+    assert!(started.elapsed() >= Duration::from_millis(1_950), "{:?}", started.elapsed());
 }
 
 #[tokio::test]
