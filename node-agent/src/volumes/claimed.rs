@@ -61,7 +61,9 @@ pub(super) fn prepare(
         VolumeLocation::Nfs(_) => return Ok(()),
     };
     // `fsGroup` never applies to hostPath volumes. For CSI volumes, whether it applies is decided elsewhere.
-    if matches!(location, VolumeLocation::Kept(_) | VolumeLocation::Local(_)) && takes_fs_group(desired, source) {
+    if matches!(location, VolumeLocation::Kept(_) | VolumeLocation::Local(_))
+        && takes_fs_group(desired, source, ownership::is_blank(&target))
+    {
         apply_fs_group(&target, desired.spec()).map_err(io_error("change the group of", &target, volume))?;
     }
     ensure_symlink(link, &target).map_err(io_error("link", link, volume))

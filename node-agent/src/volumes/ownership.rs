@@ -33,6 +33,14 @@ pub(super) fn set_group(volume: &Path, group: u32, only_if_root_differs: bool) -
     set_group_and_mode(&fd_path(&root), root_metadata.gid(), root_metadata.mode(), (group, DIRECTORY_MODE))
 }
 
+/// Whether a volume has no files, and was never given to a group.
+pub(super) fn is_blank(volume: &Path) -> bool {
+    let is_empty = volume
+        .read_dir()
+        .is_ok_and(|mut all| all.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found")));
+    is_empty && volume.metadata().is_ok_and(|root| root.permissions().mode() & DIRECTORY_MODE != DIRECTORY_MODE)
+}
+
 fn set_group_and_mode(path: &Path, current_group: u32, current_mode: u32, (group, mode): (u32, u32)) -> io::Result<()> {
     if current_group != group {
         std::os::unix::fs::chown(path, None, Some(group))?;

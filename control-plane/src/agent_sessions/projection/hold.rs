@@ -44,7 +44,7 @@ pub(super) struct Holds {
 
 impl Holds {
     pub(super) fn hold(&mut self, pod: PodKey, node: String, now: Millis) {
-        if self.pods.contains_key(&pod) {
+        if self.holds_deletion(&pod) {
             return;
         }
         let end = now + MAX_HOLD;

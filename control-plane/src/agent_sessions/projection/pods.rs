@@ -67,7 +67,7 @@ impl Pods {
     }
 
     pub(super) fn on_node(&self, node: &str) -> impl Iterator<Item = &BoundPod> {
-        self.nodes.get(node).into_iter().flatten().filter_map(|key| self.pods.get(key))
+        self.keys_on_node(node).filter_map(|key| self.pods.get(key))
     }
 
     pub(super) fn keys_on_node(&self, node: &str) -> impl Iterator<Item = &PodKey> {

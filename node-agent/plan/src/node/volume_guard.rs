@@ -70,6 +70,8 @@ pub struct VolumeUser {
     workload: Option<String>,
     life: Life,
     has_run: bool,
+    /// Known only from the node's own records.
+    is_resumed: bool,
     is_set_up: bool,
     volumes: Vec<VolumeUse>,
 }
@@ -111,6 +113,7 @@ impl VolumeUser {
             life,
             // A static pod must start without the masters too.
             has_run: observed.file.is_some() || observed.containers.values().any(|record| record.starts > 0),
+            is_resumed: desired.references.is_pending(),
             is_set_up: observed.volumes == Preparation::Ready,
             volumes: desired.spec().volumes.iter().flatten().filter_map(|volume| volume_use(desired, volume)).collect(),
         }
@@ -145,6 +148,10 @@ impl VolumeUser {
         for other in writers() {
             let is_in_the_way = self.succeeds(other)
                 || (self.may_succeed(other, volume.sharing) && !runs_side_by_side(self) && !runs_side_by_side(other));
+            // The masters have sent the other pod and not this one, which it may have replaced.
+            if self.is_resumed && !other.is_resumed && (other.succeeds(self) || other.is_of_workload_of(self)) {
+                return Err(Obstacle::Unconfirmed);
+            }
             match other.life {
                 Life::Unconfirmed if !self.has_run => return Err(Obstacle::Unconfirmed),
                 Life::Stopping | Life::Removed if is_in_the_way => {
@@ -269,6 +276,16 @@ mod tests {
         for (mode, others, waits) in cases {
             let holders: Vec<_> = others.iter().map(|(name, life)| user(name, &data(false), mode, *life)).collect();
             assert_eq!(user("a-1-x", &data(false), mode, Active).admit(&holders).is_err(), waits, "{mode} {others:?}");
+        }
+    }
+
+    #[test]
+    fn pod_does_not_resume_beside_a_possible_successor() {
+        let host = json!({"name": "v", "hostPath": {"path": "/data"}});
+        let pod =
+            |name, is_resumed| VolumeUser { has_run: true, is_resumed, ..user(name, &host, "", Life::Unconfirmed) };
+        for (holder, is_resumed, waits) in [("a-2-y", false, true), ("a-1-y", true, false), ("b-1-y", false, false)] {
+            assert_eq!(pod("a-1-x", true).admit(&[pod(holder, is_resumed)]).is_err(), waits, "{holder}");
         }
     }
 

@@ -20,7 +20,8 @@ pub(crate) fn access_modes<'a>(desired: &'a Desired, volume: &Volume) -> &'a [St
 
 /// Whether `ReadOnlyMany` is the volume's only access mode.
 pub fn is_read_only_many(desired: &Desired, volume: &Volume) -> bool {
-    access_modes(desired, volume) == ["ReadOnlyMany"]
+    let modes = access_modes(desired, volume);
+    !modes.is_empty() && modes.iter().all(|mode| mode == "ReadOnlyMany")
 }
 
 /// Whether any container can write to the volume.
@@ -38,9 +39,9 @@ fn is_read_only(desired: &Desired, volume: &Volume) -> bool {
 }
 
 /// Whether a local volume gets the pod's `fsGroup`. A reader, or a second pod, would lock the data's owner out. As with
-/// the kubelet, a container's `readOnly` does not count.
-pub fn takes_fs_group(desired: &Desired, volume: &Volume) -> bool {
-    !is_read_only(desired, volume) && !desired.references.is_settled(&volume.name)
+/// the kubelet, a container's `readOnly` does not count. A blank volume has no owner yet.
+pub fn takes_fs_group(desired: &Desired, volume: &Volume, is_blank: bool) -> bool {
+    !is_read_only(desired, volume) && (is_blank || !desired.references.is_settled(&volume.name))
 }
 
 /// Whether the cluster knows that a pod has had the volume, so that it must not start out empty.

@@ -120,7 +120,12 @@ async fn fs_group_is_applied_only_for_a_writer_that_is_alone() {
         start(&mut fixture, &user(uid, read_only)).await;
         assert_eq!(data.metadata().unwrap().mode() & 0o777, mode, "{uid}");
     }
-    close(fixture, &["reader", "writer", "second"]).await;
+    let root = data.parent().unwrap();
+    std::fs::remove_dir(&data).unwrap();
+    std::fs::set_permissions(root, std::fs::Permissions::from_mode(0o700)).unwrap();
+    start(&mut fixture, &user("blank", false)).await;
+    assert_eq!(root.metadata().unwrap().mode() & 0o777, 0o770, "a blank volume has no owner to lock out");
+    close(fixture, &["reader", "writer", "second", "blank"]).await;
 }
 
 #[tokio::test]

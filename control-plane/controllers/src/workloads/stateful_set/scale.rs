@@ -10,13 +10,13 @@ use super::{claims, identity, update};
 use crate::action::{Action, EventType, ObjectEvent};
 use crate::resource::Resource;
 use crate::state::replica::Replica;
-use crate::time::ClockReading;
 
 /// Maximum number of pods created or deleted per reconcile. The rest follow once these changes are observed.
 const BURST: usize = 500;
 /// The minimum time between a pod's creation and its replacement, so that a pod that fails immediately does not
 /// overload its node.
 const MIN_POD_LIFETIME: Duration = Duration::from_secs(3);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// Returns the next step towards the desired pods, and then towards the latest template.
 pub(super) fn advance(set: &StatefulSetContext<'_>) -> Vec<Action> {
@@ -89,15 +89,19 @@ pub(super) fn delete(set: &StatefulSetContext<'_>, pod: &Replica<'_>) -> Action 
 
 /// Deletes a terminated pod. Its replacement is created once it is removed.
 fn replace(set: &StatefulSetContext<'_>, pod: &Replica<'_>) -> Vec<Action> {
-    let must_wait = pod.entry.is_deleting() || until_replaced(pod, set.now).is_some();
+    let must_wait = pod.entry.is_deleting() || until_replaced(set, pod).is_some();
     if must_wait { Vec::new() } else { vec![delete(set, pod)] }
 }
 
-/// Returns the remaining delay before a terminated pod is replaced.
-pub(super) fn until_replaced(pod: &Replica<'_>, now: ClockReading) -> Option<Duration> {
+/// Returns the remaining delay before a terminated pod is replaced. Its predecessors are gone and cannot be counted, so
+/// it stays for as long as the StatefulSet had existed at its creation, which doubles with each attempt.
+pub(super) fn until_replaced(set: &StatefulSetContext<'_>, pod: &Replica<'_>) -> Option<Duration> {
     if !pod.info.phase.is_final() {
         return None;
     }
     let created = pod.entry.created()?;
-    now.until(created, MIN_POD_LIFETIME)
+    // A new template may be the cure.
+    let first_attempt = set.entry.created().filter(|_| set.revisions.is_latest(pod.entry)).unwrap_or(created);
+    let backoff = Duration::try_from(created.duration_since(first_attempt)).unwrap_or_default();
+    set.now.until(created, backoff.clamp(MIN_POD_LIFETIME, MAX_BACKOFF))
 }

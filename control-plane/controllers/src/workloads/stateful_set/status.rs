@@ -16,7 +16,7 @@ pub(super) fn report(set: &StatefulSetContext<'_>, actions: Vec<Action>) -> Outc
     let mut outcome = Outcome::of(actions);
     for pod in set.pods.values() {
         outcome.requeue_within(pod.until_available(set.spec.min_ready_seconds, set.now));
-        outcome.requeue_within(until_replaced(pod, set.now));
+        outcome.requeue_within(until_replaced(set, pod));
     }
     let mut status = set.status.as_object().cloned().unwrap_or_default();
     let ready = set.pods.values().filter(|pod| pod.is_active() && pod.info.ready).count();

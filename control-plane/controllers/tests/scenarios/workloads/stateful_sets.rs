@@ -389,3 +389,18 @@ fn set_becomes_the_controller_of_claims_that_are_deleted_with_it() {
         "{output}"
     );
 }
+
+#[test]
+fn pod_that_its_node_rejects_is_replaced_with_a_back_off() {
+    let mut cluster =
+        Cluster::of([stateful_set(1, "db:1", json!({"metadata": {"creationTimestamp": at(0).rfc3339()}}))]);
+    let attempts = std::cell::Cell::new(0);
+    cluster.advance_time(600, |cluster| {
+        let pending = cluster.all(Resource::PODS).into_iter().filter(|pod| pod["status"].is_null());
+        for pod in pending.map(reference).collect::<Vec<_>>() {
+            cluster.edit(&pod, json!({"status": {"phase": "Failed"}}));
+            attempts.set(attempts.get() + 1);
+        }
+    });
+    assert_eq!(attempts.get(), 14);
+}

@@ -14,6 +14,7 @@ use crate::desired::redacted::RedactedMap;
 use crate::desired::references::ReferenceKind;
 use crate::desired::tokens::TokenKey;
 use crate::resources::whole_units;
+use crate::storage::access::is_read_only_many;
 use crate::storage::volumes::{ClaimError, VolumeLocation, claim, location};
 
 const READ_WRITE_ONCE: &str = "ReadWriteOnce";
@@ -153,17 +154,11 @@ fn request(
     let claimed = claim(&desired.pod, volume).and_then(|claim| desired.references.claimed(&claim));
     let Some(claimed) = claimed else { return Ok(None) };
     let Some(source) = claimed.volume.spec.as_ref().and_then(|spec| spec.csi.as_ref()) else { return Ok(None) };
+    // Writers on several nodes would corrupt the file system of a built-in driver's volume.
     let read_only = volume.persistent_volume_claim.as_ref().is_some_and(|claim| claim.read_only == Some(true))
-        || is_read_only_many(claimed, &source.driver);
+        || (builtin_drivers::spec(&source.driver).is_some() && is_read_only_many(desired, volume));
     let partial = DriverVolume { name, is_block, read_only, ..DriverVolume::default() };
     persistent_request(desired, claimed, source, driver_specs.get(&source.driver), partial).map(Some)
-}
-
-/// Whether a volume of a built-in driver is `ReadOnlyMany` only and must be mounted read-only. Its file system would be
-/// corrupted by writers on several nodes.
-fn is_read_only_many(claimed: &ClaimedVolume, driver: &str) -> bool {
-    let modes = claimed.volume.spec.as_ref().and_then(|spec| spec.access_modes.as_deref()).unwrap_or_default();
-    builtin_drivers::spec(driver).is_some() && !modes.is_empty() && modes.iter().all(|mode| mode == "ReadOnlyMany")
 }
 
 /// Builds the request for a persistent volume.
