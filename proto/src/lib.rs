@@ -17,6 +17,7 @@ pub mod causes;
 pub mod connection_limit;
 mod crypto;
 pub mod datagrams;
+mod divergence;
 pub mod endpoint;
 pub mod headers;
 pub mod key;

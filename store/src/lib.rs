@@ -79,7 +79,9 @@ pub mod testing {
 }
 
 pub use api::Store;
-pub use archive::{KeyUsage, RebuildOptions, SavedState, StateSummary, inspect, recover, restore, verify};
+pub use archive::{
+    KeyUsage, RebuildOptions, SavedState, StateSummary, inspect, recover, recover_with_floor, restore, verify,
+};
 pub use config::StoreConfig;
 pub use disk::{DirLock, Disk, DiskFile, RealDisk};
 pub use environment::Environment;
@@ -88,7 +90,7 @@ pub use member::Member;
 pub use metrics::SlowLog;
 pub use requests::{HashReport, MemberHash};
 pub use state::{ApplyObserver, NoObserver};
-pub use status::{Leadership, MemberStatus, StoreStatus};
+pub use status::{Divergence, Leadership, MemberStatus, Side, StoreStatus};
 pub use transport::PeerTls;
 pub use tuning::{Timing, TimingError, Tuning};
 pub use watch::{Watch, WatchBatch, WatchError, WatchOptions};

@@ -7,29 +7,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status, Streaming};
+use xebec_proto::peer::peer_checks_server::PeerChecks;
 use xebec_proto::peer::peer_server::Peer;
 use xebec_proto::peer::{
-    Envelope, ProposeRequest, ProposeResponse, RaftMessage, ReadIndexRequest, ReadIndexResponse, RoomRequest,
-    RoomResponse, SnapshotChunk, StandingRequest, StandingResponse, StateHashRequest, StateHashResponse, TooLarge,
-    propose_response, read_index_response,
+    Envelope, ProposeRequest, ProposeResponse, RaftMessage, ReadIndexRequest, ReadIndexResponse, ReceivedBytes,
+    RoomRequest, RoomResponse, SnapshotChunk, StandingRequest, StandingResponse, StateHashRequest, StateHashResponse,
+    StateReport, TooLarge, propose_response, read_index_response,
 };
 
 use crate::disk::Space;
 use crate::error::StoreError;
 use crate::membership::Removal;
+use crate::membership::comparison::Comparison;
 use crate::protocol::codec;
 use crate::protocol::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::raft::RaftNode;
+use crate::raft::election::votes;
 use crate::requests::{HASH_TIMEOUT, NO_SPACE, PendingCommand, ProposalPurpose, Proposer, Reader};
 use crate::snapshot::{Incoming, Snapshot, SnapshotDir};
 use crate::state::AppliedState;
-use crate::transport::Caller;
+use crate::transport::PeerConnection;
 
 /// After this time, the proposer of a forwarded request no longer waits for it.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,7 +40,7 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CONCURRENT_FORWARDS: usize = 4096;
 /// Timeout from opening a stream to its first message.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout between two chunks of a snapshot.
+/// A snapshot transfer has stalled if no byte arrives for this long.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -50,6 +53,7 @@ pub(crate) struct PeerService {
     pub(crate) snapshots: Arc<SnapshotDir>,
     pub(crate) space: Arc<Space>,
     pub(crate) removal: Arc<Removal>,
+    pub(crate) comparison: Arc<Comparison>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) reader: Arc<Reader>,
     /// Long-lived streams end when this becomes true.
@@ -67,7 +71,7 @@ impl PeerService {
 
     /// Rejects messages from another cluster, for another member, or with a sender that does not match the caller's
     /// certificate. Returns the sender's ID.
-    fn admit(&self, caller: Option<&Caller>, envelope: Option<&Envelope>) -> Result<u64, Status> {
+    fn admit(&self, caller: Option<&PeerConnection>, envelope: Option<&Envelope>) -> Result<u64, Status> {
         let caller = caller.ok_or_else(|| Status::permission_denied("the message has no caller identity"))?;
         let envelope = envelope.ok_or_else(|| Status::invalid_argument("the message has no envelope"))?;
         if envelope.cluster_id != self.cluster_id {
@@ -80,12 +84,18 @@ impl PeerService {
         let from = envelope.from;
         let checked = self.node.roles.with_latest(|roles| {
             let known = roles.membership_config.get_node(&from);
-            caller.check(from, known.map(|node| node.name.as_str()))
+            caller.caller.check(from, known.map(|node| node.name.as_str()))
         });
         checked.map(|()| from).map_err(|reason| {
             tracing::warn!(reason, "rejected peer message");
             Status::permission_denied(reason)
         })
+    }
+
+    /// Like `admit`, but also rejects a member whose state has diverged.
+    fn admit_partner(&self, caller: Option<&PeerConnection>, envelope: Option<&Envelope>) -> Result<u64, Status> {
+        let from = self.admit(caller, envelope)?;
+        if self.node.agreement.works_with(from) { Ok(from) } else { Err(diverged()) }
     }
 
     /// Whether `id` is in the membership known to this member.
@@ -94,8 +104,8 @@ impl PeerService {
     }
 
     /// Like `admit`, but also requires current membership, because a removed member still has a valid certificate.
-    fn admit_member(&self, caller: Option<&Caller>, envelope: Option<&Envelope>) -> Result<u64, Status> {
-        let from = self.admit(caller, envelope)?;
+    fn admit_member(&self, caller: Option<&PeerConnection>, envelope: Option<&Envelope>) -> Result<u64, Status> {
+        let from = self.admit_partner(caller, envelope)?;
         if self.is_member(from) {
             return Ok(from);
         }
@@ -124,11 +134,11 @@ impl PeerService {
     /// Decodes a message from a leader or candidate. `vote` extracts its vote, which must name the sender.
     fn decode_leader_message<T: DeserializeOwned>(
         &self,
-        caller: Option<&Caller>,
+        caller: Option<&PeerConnection>,
         message: &RaftMessage,
         vote: impl Fn(&T) -> Vote,
     ) -> Result<T, Status> {
-        let from = self.admit(caller, message.envelope.as_ref())?;
+        let from = self.admit_partner(caller, message.envelope.as_ref())?;
         let content = codec::decode_json(&message.payload).map_err(malformed)?;
         check_vote_sender(from, &vote(&content)).map(|()| content)
     }
@@ -136,9 +146,10 @@ impl PeerService {
     async fn receive_chunks(
         &self,
         chunks: &mut Streaming<SnapshotChunk>,
+        connection: Option<&PeerConnection>,
         incoming: &mut Incoming,
     ) -> Result<(), Status> {
-        while let Some(chunk) = next_chunk(chunks).await? {
+        while let Some(chunk) = next_chunk(chunks, connection).await? {
             incoming
                 .write(&chunk.data)
                 .map_err(|error| Status::unavailable(format!("cannot write the snapshot: {error}")))?;
@@ -157,12 +168,11 @@ impl Peer for PeerService {
         request: Request<Streaming<RaftMessage>>,
     ) -> Result<Response<ResponseStream<RaftMessage>>, Status> {
         let (_, extensions, mut messages) = request.into_parts();
-        let from = self.admit(extensions.get(), first_message(&mut messages).await?.envelope.as_ref())?;
+        let from = self.admit_partner(extensions.get(), first_message(&mut messages).await?.envelope.as_ref())?;
+        self.node.agreement.wait_until_asked(Some(from)).await;
         let node = self.node.clone();
         let requests = map_while(messages.take_until(self.stopped()), move |message| {
-            let append = message.and_then(|message| codec::decode_append(message.payload).map_err(malformed));
-            let append = append.and_then(|append| check_vote_sender(from, &append.vote).map(|()| append));
-            ok_or_log(append).inspect(|append| node.elections.on_leader_message(&append.vote))
+            ok_or_log(message.and_then(|message| accept_append(&node, from, message)))
         });
         let elections = self.node.elections.clone();
         let responses = self.node.raft.stream_append(requests).map(move |result| {
@@ -175,18 +185,12 @@ impl Peer for PeerService {
 
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
         let vote = self.decode_vote(&request)?;
-        let response = self.node.raft.vote(vote).await.map_err(stopped)?;
-        if response.vote_granted {
-            self.node.elections.voted();
-        }
-        json_response(&response)
+        json_response(&votes::vote(&self.node, vote).await.map_err(stopped)?)
     }
 
     async fn pre_vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
         let vote = self.decode_vote(&request)?;
-        let mut response = self.node.raft.pre_vote(vote).await.map_err(stopped)?;
-        response.vote_granted &= !self.node.has_leader();
-        json_response(&response)
+        json_response(&votes::pre_vote(&self.node, vote).await.map_err(stopped)?)
     }
 
     async fn transfer_leader(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
@@ -200,19 +204,27 @@ impl Peer for PeerService {
         request: Request<Streaming<SnapshotChunk>>,
     ) -> Result<Response<RaftMessage>, Status> {
         let (_, extensions, mut chunks) = request.into_parts();
-        let head = next_chunk(&mut chunks).await?.and_then(|chunk| chunk.head);
+        let head = next_chunk(&mut chunks, extensions.get()).await?.and_then(|chunk| chunk.head);
         let head = head.ok_or_else(|| Status::invalid_argument("the snapshot has no header"))?;
         let (vote, meta) =
             self.decode_leader_message(extensions.get(), &head, |(vote, _): &(Vote, SnapshotMeta)| *vote)?;
+        self.node.agreement.wait_until_asked(Some(vote.leader_id.node_id)).await;
+        if !self.node.agreement.follows(&vote, meta.last_log_id, std::iter::empty()) {
+            return Err(diverged());
+        }
         let unwritable = |error: io::Error| Status::unavailable(format!("cannot receive the snapshot: {error}"));
         let mut incoming = self.snapshots.receive().map_err(unwritable)?;
-        if let Err(status) = self.receive_chunks(&mut chunks, &mut incoming).await {
+        if let Err(status) = self.receive_chunks(&mut chunks, extensions.get(), &mut incoming).await {
             self.snapshots.abandon(&incoming);
             return Err(status);
         }
         let announced = meta.clone();
         let accepted = self.snapshots.work(move |snapshots| snapshots.accept(incoming, &announced)).await;
         let received = accepted.map_err(unwritable)?;
+        if !self.node.agreement.works_with(vote.leader_id.node_id) {
+            self.snapshots.discard(&received);
+            return Err(diverged());
+        }
         let snapshot = Snapshot { meta, snapshot: received.clone() };
         let installed = self.node.raft.install_full_snapshot(vote, snapshot).await;
         // A snapshot that was not newer than the local state was not installed, and its file is still there.
@@ -264,6 +276,35 @@ impl Peer for PeerService {
     }
 }
 
+#[tonic::async_trait]
+impl PeerChecks for PeerService {
+    type ProgressStream = ResponseStream<ReceivedBytes>;
+
+    async fn compare(&self, request: Request<StateReport>) -> Result<Response<StateReport>, Status> {
+        let from = self.admit(request.extensions().get(), request.get_ref().envelope.as_ref())?;
+        Ok(Response::new(self.comparison.answer(from, request.get_ref())))
+    }
+
+    async fn progress(&self, request: Request<Envelope>) -> Result<Response<ResponseStream<ReceivedBytes>>, Status> {
+        let connection = request.extensions().get();
+        self.admit(connection, Some(request.get_ref()))?;
+        let reports = futures::stream::iter(connection.cloned()).flat_map(PeerConnection::reports);
+        Ok(Response::new(reports.take_until(self.stopped()).map(Ok).boxed()))
+    }
+}
+
+fn accept_append(node: &RaftNode, from: u64, message: RaftMessage) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+    let append = codec::decode_append(message.payload).map_err(malformed)?;
+    check_vote_sender(from, &append.vote)?;
+    let entries = append.entries.iter().map(|entry| entry.log_id).chain(append.prev_log_id);
+    if !node.agreement.follows(&append.vote, append.leader_commit, entries) {
+        return Err(diverged());
+    }
+    node.elections.on_leader_message(&append.vote);
+    node.elections.on_round_trip(Duration::from_millis(message.patience_ms.into()));
+    Ok(append)
+}
+
 /// Rejects a message that a member sends on behalf of another leader or candidate.
 fn check_vote_sender(from: u64, vote: &Vote) -> Result<(), Status> {
     let voted_for = vote.leader_id.node_id;
@@ -311,9 +352,23 @@ fn ok_or_log<T>(message: Result<T, Status>) -> Option<T> {
     message.inspect_err(|status| tracing::debug!(%status, "peer stream ended")).ok()
 }
 
-async fn next_chunk(chunks: &mut Streaming<SnapshotChunk>) -> Result<Option<SnapshotChunk>, Status> {
-    let received = timeout(CHUNK_TIMEOUT, chunks.message()).await;
-    received.map_err(|_| Status::deadline_exceeded("timed out waiting for the next snapshot chunk"))?
+async fn next_chunk(
+    chunks: &mut Streaming<SnapshotChunk>,
+    connection: Option<&PeerConnection>,
+) -> Result<Option<SnapshotChunk>, Status> {
+    let received = || connection.map_or(0, PeerConnection::received);
+    loop {
+        let before = received();
+        match timeout(CHUNK_TIMEOUT, chunks.message()).await {
+            Ok(chunk) => return chunk,
+            Err(_) if received() - before >= PeerConnection::MIN_PROGRESS => {}
+            Err(_) => return Err(Status::deadline_exceeded("timed out waiting for the next snapshot chunk")),
+        }
+    }
+}
+
+fn diverged() -> Status {
+    Status::unavailable("the members' states have diverged")
 }
 
 fn json_response(message: &impl Serialize) -> Result<Response<RaftMessage>, Status> {

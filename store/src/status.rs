@@ -62,6 +62,27 @@ impl StoreStatus {
     }
 }
 
+/// Members whose states have diverged. They do not work together until one is replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Divergence {
+    /// The members whose state differs from this member's.
+    pub others: Vec<Member>,
+    pub side: Side,
+}
+
+/// Where this member stands in a [`Divergence`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Side {
+    /// A majority of the voters has this member's state.
+    Majority,
+    /// This member has stopped for good.
+    Minority,
+    /// Too few members have been compared, or there is a tie.
+    Undecided,
+}
+
 /// One member, as seen by the member that reports the status.
 #[derive(Clone, Debug)]
 pub struct MemberStatus {

@@ -60,6 +60,9 @@ pub(crate) struct ServerArguments {
     /// Create a new cluster, unless the data directory already holds one
     #[arg(long, env = "XEBEC_CLUSTER_INIT", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub(crate) cluster_init: Option<bool>,
+    /// With --cluster-init, create the cluster even if another one answers, or if the network is down
+    #[arg(long, env = "XEBEC_FORCE_CLUSTER_INIT", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    pub(crate) force_cluster_init: Option<bool>,
     /// URL of a master of the cluster to join; a master that has joined looks there for its recovered cluster
     #[arg(long, env = "XEBEC_SERVER", value_name = "https://HOST:6443")]
     pub(crate) server: Option<String>,

@@ -49,10 +49,13 @@ pub(crate) async fn run(arguments: ServerArguments, console_app: fn(ConsoleAcces
         bail!("{}: {}", finding.message, finding.remedy);
     }
     let console = ConsoleSettings::read(&settings)?.map(ConsoleSettings::bind).transpose()?;
-    preflight(&config, &options).await?;
+    let mut shutdown_signal = pin!(signals.wait());
+    tokio::select! {
+        checked = preflight(&config, &options) => checked?,
+        () = &mut shutdown_signal => return Ok(()),
+    }
     log::announce_build();
     let mut copy = to.map(|to| AdminKubeconfigCopy::new(&config.data_dir, to).with_mode(mode));
-    let mut shutdown_signal = pin!(signals.wait());
     loop {
         let mut starting = Master::start_with(config.clone(), options.clone());
         let master = tokio::select! {
@@ -82,6 +85,10 @@ pub(crate) async fn run(arguments: ServerArguments, console_app: fn(ConsoleAcces
             // A removed master exits with an error. A master that was left behind by its cluster, or recovered,
             // restarts in the new cluster.
             loss = master.membership_lost() => master.step_down(loss).await?,
+            error = master.store().stopped() => {
+                master.shutdown().await;
+                return Err(error).context("this master cannot go on; the next start repairs it or names the damage");
+            }
             never = keep_copy_updated(copy.as_mut()) => match never {},
         }
     }

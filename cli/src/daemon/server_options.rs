@@ -37,6 +37,11 @@ pub(crate) fn options(settings: &ServerArguments) -> Result<StartOptions> {
     options.explicit_flags = settings::explicit_values(settings)?.into_iter().map(|(flag, _)| flag).collect();
     options.api_address = settings.api_address.as_deref().map(api_address).transpose()?;
     options.api_host = settings.api_host.as_deref().map(api_host).transpose()?;
+    options.force_cluster_init = settings.force_cluster_init == Some(true);
+    ensure!(
+        !options.force_cluster_init || settings.cluster_init == Some(true),
+        "--force-cluster-init needs --cluster-init"
+    );
     options.journal = history(settings)?;
     // A --server that is left over from joining may lead to another cluster by now.
     let is_moved = saved(settings)

@@ -13,7 +13,7 @@ pub(crate) type Settings = Map<String, Value>;
 /// Settings and those that they replace: a master either creates or joins a cluster, and there is only one token.
 const CONFLICTING_KEYS: [(&str, &[&str]); 4] = [
     ("cluster-init", &["server", "token", "token-file"]),
-    ("server", &["cluster-init"]),
+    ("server", &["cluster-init", "force-cluster-init"]),
     ("token", &["token-file"]),
     ("token-file", &["token"]),
 ];
@@ -91,7 +91,7 @@ pub(crate) fn take_token(settings: &mut Settings, role: Role) -> Option<String> 
 /// Removes the bootstrap settings once the daemon has joined. With them, a master would rejoin after being removed, and
 /// create a new cluster if its disk were missing.
 pub(crate) fn without_bootstrap_settings(mut settings: Settings, role: Role) -> Settings {
-    settings.retain(|key, _| !matches!(key.as_str(), "cluster-init" | "token" | "token-file"));
+    settings.retain(|key, _| !matches!(key.as_str(), "cluster-init" | "force-cluster-init" | "token" | "token-file"));
     if role == Role::Server {
         settings.remove("server");
     }

@@ -12,6 +12,7 @@ mod harness;
 mod history;
 mod installed;
 mod kubectl_parity;
+mod one_state;
 mod plan_and_up;
 mod released;
 mod sign_in;

@@ -67,6 +67,7 @@ pub use action::{Action, EventType, ObjectEvent, Outcome, Precondition, Propagat
 pub use compat::*;
 pub use dispatch::{Applied, apply_change, reconcile, update_settings};
 pub use key::{Controller, Key};
+pub use network::service_lb::API_ADDRESS_ANNOTATION;
 pub use resource::{ObjectRef, Resource};
 pub use state::{ClusterState, Entry, ObjectChange, Settings};
 pub use time::ClockReading;

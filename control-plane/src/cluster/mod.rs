@@ -7,6 +7,7 @@
 pub mod certificates;
 mod changes;
 pub(crate) mod deadlines;
+pub(crate) mod divergence;
 mod export;
 mod key_distribution;
 pub mod peers;

@@ -9,7 +9,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use xebec_proto::dial::{Endpoint, dial};
 use xebec_proto::v1::cluster_client::ClusterClient;
-use xebec_proto::v1::{ClusterStatusRequest, ClusterStatusResponse};
+use xebec_proto::v1::{ClusterStatusRequest, ClusterStatusResponse, Divergence};
 
 /// The metadata key that marks a request as forwarded by a master.
 const FORWARDED: &str = "xebec-forwarded";
@@ -39,10 +39,17 @@ impl MasterClient {
         dial(&endpoint, self.tls.clone(), timeout).await.map_err(unreachable)
     }
 
-    /// Queries the cluster status from the masters at these addresses. Omits those that do not respond within a second.
+    /// Queries the cluster status from the masters at these addresses. Omits those that do not respond within a second,
+    /// and those that have diverged, which count towards no quorum.
     pub async fn query_statuses(&self, addresses: &[String]) -> Vec<ClusterStatusResponse> {
         let status = |mut cluster: ClusterClient<Channel>| async move {
-            cluster.status(forwarded(ClusterStatusRequest {}, QUERY_TIMEOUT)).await
+            let response = cluster.status(forwarded(ClusterStatusRequest {}, QUERY_TIMEOUT)).await?;
+            match Divergence::read_from(response.metadata()) {
+                Some(found) if found.masters.contains(&response.get_ref().answered_by) => {
+                    Err(Status::unavailable(found.message))
+                }
+                _ => Ok(response),
+            }
         };
         let queries = addresses.iter().map(|address| self.query(address, status));
         join_all(queries).await.into_iter().flatten().collect()

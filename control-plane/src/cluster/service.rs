@@ -31,7 +31,7 @@ use super::peers::{MasterClient, forwarded, is_forwarded};
 use super::snapshots::{NameError, SnapshotManager, SnapshotName, SnapshotTask};
 use super::status::{add_expiring_certificates, forget_leader, merge_peer_status, others};
 use super::usage::{self, UsageSource};
-use super::{export, store_status};
+use super::{divergence, export, store_status};
 use crate::bootstrap::names::Names;
 use crate::bootstrap::record::{DEFAULT_TTL, MAX_TTL, TokenRole};
 use crate::bootstrap::tokens::{Tokens, TokensError};
@@ -143,7 +143,11 @@ impl Cluster for ClusterService {
             merge_peer_status(&mut response, others);
             add_expiring_certificates(&mut response, expiring(certificates.certificates, Timestamp::now().as_second()));
         }
-        Ok(Response::new(response))
+        let mut response = Response::new(response);
+        if let Some(found) = self.store.divergence() {
+            divergence::describe(&self.name, &found).write_to(response.metadata_mut());
+        }
+        Ok(response)
     }
 
     async fn add_member(&self, request: Request<AddMemberRequest>) -> Result<Response<AddMemberResponse>, Status> {

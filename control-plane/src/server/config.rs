@@ -50,6 +50,8 @@ pub struct StartOptions {
     pub contact: Option<Endpoint>,
     /// The secrets for a new cluster.
     pub init_token: Option<InitToken>,
+    /// Creates a cluster without looking for an existing one.
+    pub force_cluster_init: bool,
     /// The OpenID Connect providers, which the caller may change while the master runs.
     pub oidc: Arc<OidcAuthenticator>,
     /// The limits of the journal behind `xebec history`.

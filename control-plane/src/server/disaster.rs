@@ -27,11 +27,15 @@ use super::startup::{identity, membership_check, networks, saved_settings};
 use crate::cluster::peers::MasterClient;
 use crate::cluster::recovery::{quorum_with_self, quorum_without_self};
 pub use crate::compat::deprecated_server_disaster_aliases::*;
-use crate::pki::{Pki, secrets_keys, tls};
+use crate::pki::{Pki, files, secrets_keys, tls};
 
 /// More revisions than any cluster creates between a snapshot and its loss. Even after a million recoveries, revisions
 /// stay exactly representable in every JSON parser.
 const SKIPPED_REVISIONS: u64 = 1_000_000_000;
+/// 2026-01-01 in Unix microseconds.
+const REVISION_EPOCH: i64 = 1_767_225_600_000_000;
+/// Holds the revision at which the last cluster that was rebuilt here began.
+const FIRST_REVISION_FILE: &str = "first-revision";
 
 /// The result of a recovery or restore.
 #[derive(Clone, Debug)]
@@ -113,10 +117,11 @@ pub async fn warnings(config: &ServerConfig, flags: &StartOptions) -> Vec<String
 /// Like [`recover`], but without checking the other masters.
 pub(super) async fn force_recover(data_dir: &Path, file: MasterFile) -> Result<RecoveredCluster, ServerError> {
     let target = rebuild_options(data_dir, &file);
-    let summary = xebec_store::recover(&target)
+    let floor = revision_floor(previous_start(data_dir), Timestamp::now());
+    let summary = xebec_store::recover_with_floor(&target, floor)
         .await
         .map_err(|source| ServerError::Store { operation: "be recovered", source })?;
-    commit_new_cluster(file, target, summary, data_dir)
+    commit_new_cluster(file, target.with_floor(floor, summary.revision), summary, data_dir)
 }
 
 /// Restores a snapshot as a single-member cluster. Fails if this master's address belongs to a cluster that still has a
@@ -164,7 +169,8 @@ pub async fn restore_with(
     {
         return Err(ServerError::StillRunning { masters });
     }
-    let target = rebuild_options(data_dir, &file);
+    let floor = revision_floor(previous_start(data_dir), Timestamp::now());
+    let target = rebuild_options(data_dir, &file).with_floor(floor, snapshot.state().revision());
     let summary =
         snapshot.restore(&target).await.map_err(|source| ServerError::Store { operation: "be restored", source })?;
     Ok((
@@ -211,6 +217,21 @@ fn check_keys(snapshot: &SavedState, options: &RestoreOptions) -> Result<(), Ser
     Err(ServerError::SecretsKeys { keys: missing.into_iter().collect(), directory })
 }
 
+fn previous_start(data_dir: &Path) -> u64 {
+    files::read(&data_dir.join(FIRST_REVISION_FILE)).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
+}
+
+/// Returns a revision that no earlier cluster has reached. A snapshot cannot tell how often or where it was restored, but
+/// no cluster makes a revision each microsecond. A clock that is evidently behind is not used.
+fn revision_floor(previous_start: u64, now: Timestamp) -> u64 {
+    let by_clock = u64::try_from(now.as_microsecond() - REVISION_EPOCH).unwrap_or(0).min(1 << 52);
+    if by_clock > previous_start || previous_start == 0 {
+        by_clock
+    } else {
+        previous_start.saturating_add(SKIPPED_REVISIONS)
+    }
+}
+
 fn rebuild_options(data_dir: &Path, file: &MasterFile) -> RebuildOptions {
     RebuildOptions {
         data_dir: data_dir.join("store"),
@@ -234,8 +255,9 @@ fn commit_new_cluster(
     file.cluster_id.clone_from(&target.cluster_id);
     file.node_id = target.member.id;
     file.phase = Phase::Member;
-    file.save(data_dir)?;
     let revision = summary.revision + target.skip_revisions;
+    files::write(&data_dir.join(FIRST_REVISION_FILE), revision.to_string().as_bytes())?;
+    file.save(data_dir)?;
     Ok(RecoveredCluster { summary, cluster_id: target.cluster_id, revision, name: file.name })
 }
 
@@ -274,6 +296,17 @@ fn resource_of(key: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_restore_starts_above_the_last_even_with_a_wrong_clock() {
+        let floor = |previous, time: &str| revision_floor(previous, time.parse().unwrap());
+        let first = floor(0, "2027-01-01T00:00:00Z");
+        for previous in [0, first] {
+            assert_eq!(floor(previous, "2027-01-01T00:00:05Z"), first + 5_000_000);
+        }
+        assert_eq!(floor(first, "1970-01-01T00:00:00Z"), first + SKIPPED_REVISIONS);
+        assert!(floor(0, "9000-01-01T00:00:00Z") < 1 << 53);
+    }
 
     #[test]
     fn keys_are_grouped_by_resource() {

@@ -121,7 +121,7 @@ pub enum ServerError {
     AddMember { status: Box<tonic::Status> },
     #[error(
         "this master was removed from its cluster and no longer serves; to rejoin, create a token on another \
-         master (`xebec token create --role server`) and start with --server and --token, or empty {}",
+         master (`xebec token create --role server`) and start with --server and --token, or move {} aside",
         path.display()
     )]
     Removed { path: PathBuf },
@@ -138,7 +138,8 @@ pub enum ServerError {
         "{} is damaged ({reason}), so this master cannot serve. It rejoins automatically if a majority of the \
          masters responds, but that is not the case: {obstacle}. Start the others, then restart this master. \
          If they are lost, recover from a master with an intact disk (`xebec cluster recover`), or from a \
-         snapshot (`xebec snapshot restore`)",
+         snapshot (`xebec snapshot restore`). If only the end of the log is missing, `xebec cluster recover` \
+         also works here, without the writes that were in it",
         path.display()
     )]
     Damaged {

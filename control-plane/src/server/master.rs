@@ -154,9 +154,11 @@ impl Master {
         let listener = Listener::new(api, pki.api_server(), handler, max_connections)?;
         tasks.spawn_boxed(listener.run(shutdown.clone()));
         tasks.spawn_boxed(view::watch_masters(store.clone(), known, shutdown.clone()));
-        let shared = SharedAddressSync::new(&store, &own_certificates, &config.data_dir, &file, options);
-        let holder =
-            AddressHolder { store: store.clone(), listen: file.listen, warnings: serving.hub.warnings().clone() };
+        let warnings = serving.hub.warnings().clone();
+        let name = file.name.clone();
+        let holder = AddressHolder { store: store.clone(), cache, name, listen: file.listen, warnings };
+        let shared = SharedAddressSync::new(&holder, &own_certificates, &config.data_dir, &file, options);
+        tasks.spawn_boxed(shutdown.clone().run_until_cancelled_owned(serving.republish_on(shared.current.subscribe())));
         tasks.spawn_boxed(holder.run(shared.current.subscribe(), shutdown.clone()));
         tasks.spawn_boxed(renew_certificates(own_certificates, shutdown.clone()));
         let (loss_sender, loss) = watch::channel(None);

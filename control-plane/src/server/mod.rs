@@ -15,6 +15,7 @@ pub mod health;
 mod health_endpoints;
 mod history;
 pub mod in_flight;
+mod isolation;
 mod leader;
 pub mod listener;
 mod liveness_relay;

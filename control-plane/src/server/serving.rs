@@ -55,6 +55,16 @@ pub(super) struct ServingMonitor {
 }
 
 impl ServingMonitor {
+    /// Has the leader write the endpoints of the `kubernetes` Service again after each change.
+    pub(super) fn republish_on<T>(&self, mut changes: watch::Receiver<T>) -> impl Future<Output = ()> + use<T> {
+        let unready = self.unready.clone();
+        async move {
+            while changes.changed().await.is_ok() {
+                unready.send_modify(|_| ());
+            }
+        }
+    }
+
     pub(super) fn new(store: &Store, cache: &Arc<Cache>, hub: &NodeHub) -> Self {
         Self { store: store.clone(), cache: cache.clone(), hub: hub.clone(), unready: watch::Sender::default() }
     }
@@ -90,7 +100,9 @@ impl ServingMonitor {
         let status = self.store.status();
         let unready = health.check(&status.members, status.last_log_index, |id| is_stopping(&self.store, id));
         self.unready.send_if_modified(|known| std::mem::replace(known, unready.clone()) != unready);
-        for entry in status.members.iter().filter(|entry| health.misses(entry) >= MISSES_UNTIL_WARNING) {
+        let diverged = self.store.divergence().map(|found| found.others).unwrap_or_default();
+        let missing = status.members.iter().filter(|entry| health.misses(entry) >= MISSES_UNTIL_WARNING);
+        for entry in missing.filter(|entry| !diverged.contains(&entry.member)) {
             self.hub.warnings().about_masters("MasterUnreachable", &unreachable_message(&entry.member));
         }
     }
@@ -102,7 +114,10 @@ impl ServingMonitor {
         let mut leaderless = FailureStreak::default();
         loop {
             ticks.tick().await;
-            if self.store.is_in_contact_with_leader() || !self.store.is_initialized() {
+            if self.store.is_in_contact_with_leader()
+                || !self.store.is_initialized()
+                || self.store.divergence().is_some()
+            {
                 leaderless.reset();
             } else if leaderless.failed() {
                 tracing::warn!(

@@ -234,7 +234,7 @@ impl Cluster {
         }
     }
 
-    fn partition_both_ways(&mut self, side_a: &[u64], side_b: &[u64], until: Duration) {
+    pub(crate) fn partition_both_ways(&mut self, side_a: &[u64], side_b: &[u64], until: Duration) {
         self.partition(side_a, side_b, until);
         self.partition(side_b, side_a, until);
     }
@@ -244,6 +244,9 @@ impl Cluster {
         let mut record = self.common.recorder.lock();
         for seat in self.seats() {
             let Some(store) = seat.store() else { continue };
+            if store.divergence().is_some() && self.common.mutant.is_none() && record.problems.is_empty() {
+                record.problems.push(format!("member {} reports a divergence", seat.id));
+            }
             let (state, index) = (store.state(), store.status().applied_index);
             let (hash, revision) = (state.hash(), state.revision());
             record.samples.push(Sample { member: seat.id, incarnation: seat.incarnation(), index, hash, revision });
@@ -381,7 +384,16 @@ impl Cluster {
         self.retired.insert(id);
     }
 
-    fn kill(&mut self, id: u64, power_cut: bool, until: Duration) {
+    /// Starts a member that is down.
+    pub(crate) fn start(&mut self, id: u64) {
+        self.down.insert(id, Duration::ZERO);
+    }
+
+    pub(crate) fn seat(&self, id: u64) -> &SimHost {
+        &self.seats[&id]
+    }
+
+    pub(crate) fn kill(&mut self, id: u64, power_cut: bool, until: Duration) {
         self.stop(id, power_cut);
         self.down.insert(id, until);
     }

@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 use turmoil::net::TcpStream;
 
 /// All connections of one process. Clones share the same set.
@@ -23,21 +25,28 @@ struct Streams {
     opened: u64,
     /// Whether dropping one connection closes all of them.
     close_together: bool,
+    bytes_per_second: Option<u32>,
 }
 
 /// A connection that closes when dropped.
 pub(crate) struct Connection {
     number: u64,
     all: Connections,
+    /// The time that the last bytes took on a slow link.
+    busy: Option<Pin<Box<Sleep>>>,
 }
 
 impl Connections {
+    pub(crate) fn with_rate(bytes_per_second: Option<u32>) -> Connections {
+        Connections(Arc::new(Mutex::new(Streams { bytes_per_second, ..Streams::default() })))
+    }
+
     pub(crate) fn add(&self, stream: TcpStream) -> Connection {
         let mut streams = self.streams();
         streams.opened += 1;
         let number = streams.opened;
         streams.open.insert(number, stream);
-        Connection { number, all: self.clone() }
+        Connection { number, all: self.clone(), busy: None }
     }
 
     /// Must be called before the process is stopped: turmoil sends the packets of a closing connection only while it is
@@ -74,8 +83,16 @@ impl Drop for Connection {
 }
 
 impl AsyncRead for Connection {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.with_stream(|stream| stream.poll_read(cx, buffer))
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if let Some(busy) = &mut self.busy {
+            ready!(busy.as_mut().poll(cx));
+        }
+        let before = buffer.filled().len();
+        ready!(self.with_stream(|stream| stream.poll_read(cx, buffer)))?;
+        let received = (buffer.filled().len() - before) as u64;
+        let rate = self.all.streams().bytes_per_second;
+        self.busy = rate.map(|rate| Box::pin(sleep(Duration::from_secs(received) / rate)));
+        Poll::Ready(Ok(()))
     }
 }
 

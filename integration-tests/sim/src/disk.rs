@@ -83,7 +83,12 @@ impl SimDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn contents(&self) -> MemoryDisk {
+    /// Replaces everything on the disk.
+    pub(crate) fn replace(&self, contents: MemoryDisk) {
+        self.state().contents = contents;
+    }
+
+    pub(crate) fn contents(&self) -> MemoryDisk {
         self.state().contents.clone()
     }
 

@@ -33,6 +33,8 @@
 //! cargo xtask sim --seed 17                       # replay one seed
 //! ```
 //!
+//! `incident.rs` has the faults that need a script: disks that lose synced data, and slow or long links.
+//!
 //! `mutant.rs` lists deliberately injected bugs. Each must be detected within a few seeds, which shows that the checks
 //! work.
 //!
@@ -63,6 +65,7 @@ mod cluster;
 mod simulation;
 
 mod campaign;
+mod incident;
 mod latency;
 mod outage;
 
@@ -72,6 +75,7 @@ pub use campaign::Campaign;
 #[doc(hidden)]
 pub use compat::*;
 pub use faults::Fault;
+pub use incident::Incident;
 pub use latency::LatencyScenario;
 pub use mutant::Mutant;
 pub use outage::Outage;

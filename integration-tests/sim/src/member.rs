@@ -2,15 +2,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 use xebec_store::environment::{Checkpoint, Clock};
-use xebec_store::kv::{Event, State};
+use xebec_store::kv::{Event, State, Txn};
 use xebec_store::testing::{Fault, Faults, MemoryCheckpoint, Operation, When};
 use xebec_store::{ApplyObserver, Environment, Member, Store, StoreConfig, StoreError, Tuning};
 
@@ -47,6 +47,8 @@ pub(crate) enum Command {
     Shutdown,
     /// Read every key, as a client.
     ReadAll,
+    /// Run a transaction or, without one, a linearizable read, and report whether it succeeded.
+    Request(Option<Txn>, Arc<OnceLock<bool>>),
 }
 
 /// State shared by all members of a simulation.
@@ -68,8 +70,10 @@ pub(crate) struct SimHost {
     pub(crate) disk: SimDisk,
     /// Offset of the wall clock.
     pub(crate) skew_ms: Arc<AtomicI64>,
+    /// Limits what each connection of the next process receives.
+    pub(crate) bytes_per_second: Cell<Option<u32>>,
     shared: SharedState,
-    checkpoint: MemoryCheckpoint,
+    pub(crate) checkpoint: MemoryCheckpoint,
     checkpoint_faults: Faults,
     rng: RefCell<SeededRng>,
     incarnation: Cell<u64>,
@@ -89,6 +93,7 @@ impl SimHost {
             id,
             disk: SimDisk::new(rng.fork(), skips_sync),
             skew_ms: Arc::default(),
+            bytes_per_second: Cell::new(None),
             shared,
             checkpoint: MemoryCheckpoint::default(),
             checkpoint_faults: Faults::default(),
@@ -171,7 +176,7 @@ impl SimHost {
     /// The host's main function.
     pub(crate) async fn run(self: Rc<Self>) -> turmoil::Result {
         self.incarnation.set(self.incarnation.get() + 1);
-        *self.connections.borrow_mut() = Connections::default();
+        *self.connections.borrow_mut() = Connections::with_rate(self.bytes_per_second.get());
         let store = match Store::open(self.config()).await {
             Ok(store) => store,
             Err(StoreError::Io { .. }) if self.disk.is_failing() => {
@@ -282,6 +287,14 @@ async fn execute(store: &Store, command: Command) -> Result<(), StoreError> {
             let state = store.state();
             let revision = (state.compact_revision() + 3 * state.revision()) / 4;
             store.compact(revision, deadline).await
+        }
+        Command::Request(txn, succeeded) => {
+            let result = match txn {
+                Some(txn) => store.txn(txn, deadline).await.map(drop),
+                None => store.read_barrier(deadline).await.map(drop),
+            };
+            succeeded.get_or_init(|| result.is_ok());
+            result
         }
         Command::Shutdown | Command::ReadAll => Ok(()),
     }

@@ -67,6 +67,10 @@ impl WatcherSpawner {
     pub(crate) async fn run(mut self) {
         loop {
             sleep(self.rng.millis(5..200)).await;
+            // A master ends its watches when it is no longer part of a quorum.
+            if self.store.status().removed {
+                continue;
+            }
             if let Some(mut attached) = self.pool.take() {
                 self.maybe_pause().await;
                 let detach_at = Instant::now() + self.rng.millis(300..3_000);

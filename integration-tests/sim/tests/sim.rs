@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use xebec_sim::{Campaign, Fault, LatencyScenario, Mutant, Outage, Report, Scenario};
+use xebec_sim::{Campaign, Fault, Incident, LatencyScenario, Mutant, Outage, Report, Scenario};
 
 /// Runs seeds from 1 on for one minute. `cargo xtask sim` overrides this with `XEBEC_SIM_SECONDS` and `XEBEC_SIM_FROM`.
 #[test]
@@ -135,6 +135,37 @@ fn masters_on_two_continents_keep_their_leader() {
         println!("seed {seed}: {done} requests, {terms} terms");
         assert!(terms == 0 && done > 0, "seed {seed}: {terms} elections, {done} requests");
     }
+}
+
+#[test]
+fn incident_that_shortens_a_log_loses_no_write() {
+    assert_survived(&[Incident::LostSegment, Incident::ZeroedSegment, Incident::LostWrites, Incident::OldDisk], 3);
+}
+
+#[test]
+fn incident_that_forks_the_history_stops_the_minority() {
+    assert_survived(&[Incident::ForkWhileDown, Incident::ForkWhileCutOff], 3);
+}
+
+#[test]
+fn incident_with_a_snapshot_is_repaired() {
+    assert_survived(&[Incident::DamagedSnapshot, Incident::LostSnapshot], 1);
+}
+
+#[test]
+fn incident_on_a_link_stops_neither_writes_nor_repair() {
+    assert_survived(&[Incident::SlowEntries, Incident::SlowSnapshot, Incident::FarApart], 1);
+}
+
+/// `XEBEC_SIM_INCIDENTS` overrides the number of seeds.
+fn assert_survived(incidents: &[Incident], seeds: u64) {
+    let mut failures = Vec::new();
+    for incident in incidents {
+        for seed in 1..=env_number("XEBEC_SIM_INCIDENTS").unwrap_or(seeds) {
+            failures.extend(incident.run(seed).err().map(|error| format!("{incident:?}, seed {seed}: {error}")));
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 fn summary(report: &Report) -> String {

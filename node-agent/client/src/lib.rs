@@ -24,6 +24,7 @@ mod dialer;
 mod error;
 mod event_budget;
 mod isolation;
+mod master_lists;
 mod outbox;
 mod requested_usage;
 mod sync_progress;

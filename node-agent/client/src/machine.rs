@@ -68,6 +68,12 @@ impl Machine {
         self.saved.last_run == self.current.last_run
     }
 
+    /// Whether this machine has been the node before: as the original, or as a copy that has taken its place.
+    pub(crate) fn is_established(&self) -> bool {
+        let last_machine = self.saved.last_run.rsplit_once('/').map(|(machine, _boot)| machine);
+        self.origin() == Origin::Original || last_machine == Some(&self.current.joined_on)
+    }
+
     pub(crate) fn record_join(&self) -> Result<(), LinkError> {
         self.save(&self.current)
     }

@@ -67,14 +67,15 @@ pub async fn review_identity(config: &LinkConfig) -> Result<IdentityReview, Link
     let is_renamed = config.node_name != saved.node_name;
     let has_token = config.token.is_some();
     // A probe counts as a heartbeat, so a duplicate in a restart loop would keep a dead original Ready.
-    let needs_answer = origin != Origin::Duplicate && (origin != Origin::Original || is_renamed || has_token);
-    let answer = if needs_answer { ask(config, &saved, &credentials, origin).await } else { Answer::None };
+    let needs_answer = origin != Origin::Duplicate && (!machine.is_established() || is_renamed || has_token);
+    let answer = if needs_answer { ask(config, &saved, &credentials, &machine).await } else { Answer::None };
     if answer == Answer::InUse {
-        // A second process in the original's directory must change nothing.
-        if origin == Origin::Original && machine.has_run_here() {
+        // A second process in a running agent's directory must change nothing.
+        if !machine.has_run_here() {
+            machine.record_duplicate()?;
+        } else if origin == Origin::Original {
             return Err(machine.duplicate_error(&saved.node_name));
         }
-        machine.record_duplicate()?;
     }
     let servers = read_servers(&if config.servers.is_empty() { saved.addresses() } else { config.servers.clone() })?;
     let join = join_and_save(config, &servers, &pki);
@@ -95,27 +96,22 @@ pub async fn review_identity(config: &LinkConfig) -> Result<IdentityReview, Link
     Ok(IdentityReview::default())
 }
 
-async fn ask(config: &LinkConfig, saved: &SavedCluster, credentials: &Credentials, origin: Origin) -> Answer {
+async fn ask(config: &LinkConfig, saved: &SavedCluster, credentials: &Credentials, machine: &Machine) -> Answer {
     let validity = certificates(&credentials.certificate).ok().and_then(|chain| Validity::of(chain.first()?).ok());
     let is_current = validity.is_some_and(|validity| validity.until > jiff::Timestamp::now().as_second());
     let Some(tls) = read_credentials(credentials).ok().filter(|_| is_current) else { return Answer::Rejected };
-    ask_masters(
-        [saved.addresses(), config.servers.clone()].concat(),
-        &tls,
-        &saved.node_name,
-        origin != Origin::Original,
-    )
-    .await
+    ask_masters([saved.addresses(), config.servers.clone()].concat(), &tls, &saved.node_name, machine).await
 }
 
-/// Returns the weightiest answer. A copy waits for all masters, because one that has just started may not know the
-/// original yet.
-async fn ask_masters(addresses: Vec<String>, tls: &Arc<ClientConfig>, node: &str, is_copy: bool) -> Answer {
+/// Returns the weightiest answer. A new copy waits for all masters, because one that has just started may not know
+/// the original yet.
+async fn ask_masters(addresses: Vec<String>, tls: &Arc<ClientConfig>, node: &str, machine: &Machine) -> Answer {
+    let is_copy = machine.origin() != Origin::Original;
     let endpoints: BTreeSet<Endpoint> = addresses.iter().filter_map(|address| address.parse().ok()).collect();
     let mut probes: FuturesUnordered<_> =
         endpoints.into_iter().map(|master| session::probe(master, tls.clone(), node, is_copy)).collect();
     let deadline = Instant::now() + PROBE_TIMEOUT;
-    let sufficient = if is_copy { Answer::InUse } else { Answer::Accepted };
+    let sufficient = if machine.is_established() { Answer::Accepted } else { Answer::InUse };
     let mut weightiest = Answer::None;
     while weightiest < sufficient
         && let Ok(Some(answer)) = timeout_at(deadline, probes.next()).await

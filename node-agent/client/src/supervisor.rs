@@ -21,6 +21,7 @@ use super::anonymous::AnonymousDialer;
 use super::finder::MasterFinder;
 use super::isolation::{self, Watchdog};
 use super::machine::{Machine, Origin};
+use super::master_lists::MasterLists;
 use super::membership::Membership;
 use super::objects::{ObjectClient, Objects};
 use super::pki::Pki;
@@ -152,6 +153,7 @@ struct Supervisor {
     context: session::SessionContext,
     plan: Masters,
     sessions: BTreeMap<String, RunningSession>,
+    lists: MasterLists,
     last_id: u64,
     started: Instant,
     event_sender: mpsc::Sender<SessionEvent>,
@@ -181,6 +183,7 @@ impl Supervisor {
             context,
             plan,
             sessions,
+            lists: MasterLists::default(),
             last_id: 0,
             started,
             event_sender,
@@ -263,11 +266,16 @@ impl Supervisor {
                 return;
             }
         };
-        if let Event::Masters(masters) = &event {
+        if let Event::Masters(masters) = event {
             self.failures.remove(&master);
-            self.save_masters(masters).await;
+            self.lists.record(&master, masters);
+        } else {
+            self.step(event).await;
         }
-        self.step(event).await;
+        if let Some(masters) = self.lists.agreed() {
+            self.save_masters(&masters).await;
+            self.step(Event::Masters(masters)).await;
+        }
     }
 
     async fn check_cluster_identity(&mut self, master: &str, greeting: &Greeting) -> Verdict {
@@ -324,6 +332,7 @@ impl Supervisor {
 
     /// Closes the session, and returns once it can no longer deliver anything.
     async fn close(&mut self, master: &str) {
+        self.lists.forget(master);
         let Some(mut running) = self.sessions.remove(master) else { return };
         let now = self.now();
         self.membership.identity.closed(master, now);

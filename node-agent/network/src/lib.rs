@@ -40,6 +40,8 @@ mod view;
 mod links;
 mod nftables;
 
+pub mod neighbours;
+
 mod abusive_pods;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]

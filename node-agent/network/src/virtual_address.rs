@@ -11,9 +11,10 @@ use netlink_packet_route::address::{
     AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage, AddressScope, CacheInfo,
 };
 
-use crate::NetworkError;
 use crate::links::announce::announce_once;
+use crate::links::probe;
 use crate::netlink::{Device, Netlink, failed, host_prefix_len, local_address};
+use crate::{NetworkError, neighbours};
 
 const LIFETIME_SECONDS: u32 = 3;
 /// This many renewals are all announced, which outlasts the previous holder's answers. Later, one in this many is.
@@ -31,6 +32,8 @@ pub enum VirtualAddressError {
     Announce(#[source] io::Error),
     #[error("it cannot be assigned, which needs the capability CAP_NET_ADMIN")]
     Network(#[from] NetworkError),
+    #[error("it is the network or broadcast address; choose a free address in the masters' subnet")]
+    Reserved,
 }
 
 /// A virtual address and the device of its network.
@@ -55,9 +58,30 @@ impl VirtualAddress {
         }
         let networks = netlink.networks().await?;
         let on_link = networks.iter().filter(|(_, network)| network.contains(address) && network.ip() != address);
-        let (index, _) = on_link.max_by_key(|(_, network)| network.prefix()).ok_or(VirtualAddressError::NotOnLink)?;
+        let (index, network) =
+            on_link.max_by_key(|(_, network)| network.prefix()).ok_or(VirtualAddressError::NotOnLink)?;
+        let is_reserved = address == network.network() || (address.is_ipv4() && address == network.broadcast());
+        if is_reserved && network.prefix() + 1 < host_prefix_len(address) {
+            return Err(VirtualAddressError::Reserved);
+        }
         let device = netlink.device_at(*index).await?.ok_or(VirtualAddressError::NotOnLink)?;
         Ok(VirtualAddress { netlink, device, address, renewals: 0 })
+    }
+
+    /// Returns the hardware address of another machine that answers for the address, which takes a second if none does.
+    /// While this machine holds an IPv6 address, no other is found. Fails without the rights that holding needs.
+    pub async fn other_holder(&self) -> Result<Option<String>, VirtualAddressError> {
+        probe::icmp_socket(self.address).map_err(VirtualAddressError::Announce)?;
+        let is_held = self.netlink.networks().await?.iter().any(|(_, network)| network.ip() == self.address);
+        let answer = match self.address {
+            IpAddr::V4(address) if is_held => {
+                probe::arp(&self.device, address).await.map_err(VirtualAddressError::Announce)?
+            }
+            address => neighbours::ask(&self.netlink, self.device.index, [address].into()).await?,
+        };
+        let Some(mac) = answer else { return Ok(None) };
+        let is_own = self.netlink.devices().await?.iter().any(|device| device.mac() == Some(&mac));
+        Ok((!is_own).then(|| mac.map(|byte| format!("{byte:02x}")).join(":")))
     }
 
     /// Assigns the address or extends its lifetime, and announces it.

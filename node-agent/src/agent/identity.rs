@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
+use tokio::time::{Duration, Instant, sleep};
 use xebec_node_client::{Membership, review_identity};
 use xebec_node_host::layout::Layout;
 use xebec_node_host::saved::SAVED_FILES;
@@ -16,6 +17,24 @@ use crate::node_info::host_check::{Status, joined_ranges};
 
 /// Holds what came with a copied data directory.
 const COPIED: &str = "copied";
+/// Covers a predecessor that is just exiting.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Keeps a second agent out of the data directory for as long as the result lives.
+pub(super) async fn lock(data_dir: &Path) -> Result<fs::File, AgentError> {
+    let failed = |source| AgentError::Prepare { path: data_dir.to_owned(), source };
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(data_dir).map_err(failed)?;
+    let directory = fs::File::open(data_dir).map_err(failed)?;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    // Other errors come from file systems without locks.
+    while matches!(directory.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        if Instant::now() >= deadline {
+            return Err(failed(io::Error::other("another agent is using it; stop that one first")));
+        }
+        sleep(LOCK_TIMEOUT / 50).await;
+    }
+    Ok(directory)
+}
 
 /// Must run before containerd starts, which would resume the tasks in a copied directory.
 pub(super) async fn review(config: &AgentConfig) -> Result<(), AgentError> {
@@ -57,4 +76,19 @@ pub(super) async fn establish(config: &mut AgentConfig) -> Result<Membership, Ag
         }
     }
     Ok(membership)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn second_agent_is_refused_until_the_first_has_stopped() {
+        let directory = tempfile::tempdir().unwrap();
+        let first = lock(directory.path()).await.unwrap();
+        let error = xebec_proto::causes::chain(&lock(directory.path()).await.unwrap_err());
+        assert!(error.ends_with("another agent is using it; stop that one first"), "{error}");
+        drop(first);
+        lock(directory.path()).await.unwrap();
+    }
 }

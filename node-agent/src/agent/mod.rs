@@ -11,6 +11,7 @@ mod identity;
 mod reports;
 pub(crate) mod subsystems;
 
+use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -99,6 +100,7 @@ pub struct Agent {
     /// Dropping these ends the sessions but leaves the network configuration in place.
     _link: LinkGuard,
     _network: Arc<Network>,
+    _lock: File,
 }
 
 impl Agent {
@@ -122,6 +124,7 @@ impl Agent {
     }
 
     async fn start_inner(config: AgentConfig, mut cancel: BoxFuture<'static, ()>) -> Result<Option<Agent>, AgentError> {
+        let lock = identity::lock(&config.data_dir).await?;
         tokio::select! {
             reviewed = identity::review(&config) => reviewed?,
             () = &mut cancel => return Ok(None),
@@ -140,7 +143,7 @@ impl Agent {
         };
         let own_containerd = supervisor.as_ref().map(Supervisor::address);
         let joined = tokio::select! {
-            joined = Self::join(config, own_containerd, host) => joined.map(Some),
+            joined = Self::join(config, own_containerd, host, lock) => joined.map(Some),
             () = cancel => Ok(None),
         };
         if let Ok(Some(agent)) = joined {
@@ -157,6 +160,7 @@ impl Agent {
         mut config: AgentConfig,
         own_containerd: Option<PathBuf>,
         mut host: HostMonitor,
+        lock: File,
     ) -> Result<Agent, AgentError> {
         let runtime = connect(&config, own_containerd).await?;
         let version = retry_timeouts(|| runtime.version()).await?;
@@ -221,7 +225,8 @@ impl Agent {
             task::spawn(port::run(kubelet_port, node.config.node_name.clone(), link.anonymous, shared, stop.clone())),
             task::spawn(reports::list_images(node, imported, shared_at, stop.clone())),
         ];
-        Ok(Agent { supervisor: None, pods, node_shutdown, stop, tasks, _link: link.guard, _network: network })
+        let (_link, _network) = (link.guard, network);
+        Ok(Agent { supervisor: None, pods, node_shutdown, stop, tasks, _link, _network, _lock: lock })
     }
 
     /// Stops all containers with their grace periods before a machine shutdown. Call [`Agent::shutdown`] afterwards.

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 /// The connection attempt delay that RFC 8305 recommends.
-const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+pub(super) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// The caller sets the deadline.
 pub(super) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
@@ -24,7 +24,7 @@ pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     first_success(addresses, ATTEMPT_DELAY, TcpStream::connect).await.map_err(last_error)
 }
 
-fn last_error(mut failures: Vec<io::Error>) -> io::Error {
+pub(super) fn last_error(mut failures: Vec<io::Error>) -> io::Error {
     failures.pop().unwrap_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name resolved to no addresses"))
 }
 

@@ -9,6 +9,7 @@ mod identity;
 mod proxy;
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -280,20 +281,60 @@ impl Dialer {
         DialError::Timeout { endpoint: self.endpoint.clone(), timeout: self.timeout }
     }
 
+    /// An address of a name counts only once TLS succeeds, because a master that is starting or hangs accepts
+    /// connections and does not answer.
     async fn handshake(&self) -> Result<TlsStream<TcpStream>, DialError> {
+        if let Some(proxy) = &self.route.proxy {
+            return self.secure(proxy.connect(&self.endpoint).await).await;
+        }
+        let found = tokio::net::lookup_host((self.endpoint.host(), self.endpoint.port())).await;
+        self.handshake_with_any(found.map_err(|source| self.connect_error(source))?.collect()).await
+    }
+
+    async fn handshake_with_any(&self, found: Vec<SocketAddr>) -> Result<TlsStream<TcpStream>, DialError> {
+        let attempt = |address| {
+            let dialer = self.clone();
+            async move { dialer.secure(TcpStream::connect(address).await).await }
+        };
+        addresses::first_success(found, addresses::ATTEMPT_DELAY, attempt).await.map_err(|failures| {
+            let most_telling = failures.into_iter().max_by_key(|failure| failure.tls().is_some());
+            most_telling.unwrap_or_else(|| self.connect_error(addresses::last_error(Vec::new())))
+        })
+    }
+
+    fn connect_error(&self, source: io::Error) -> DialError {
+        DialError::Connect { endpoint: self.endpoint.clone(), source }
+    }
+
+    async fn secure(&self, tcp: io::Result<TcpStream>) -> Result<TlsStream<TcpStream>, DialError> {
         let endpoint = || self.endpoint.clone();
         let name = self.route.server_name.as_deref().unwrap_or(self.endpoint.host());
         let name = ServerName::try_from(name.to_owned()).map_err(|_| DialError::Name { endpoint: endpoint() })?;
-        let connect_failed = |source| DialError::Connect { endpoint: endpoint(), source };
-        let tcp = self.connect().await.map_err(connect_failed)?;
+        let connect_failed = |source| self.connect_error(source);
+        let tcp = tcp.map_err(connect_failed)?;
         tcp.set_nodelay(true).map_err(connect_failed)?;
         self.tls.connect(name, tcp).await.map_err(|source| DialError::Tls { endpoint: endpoint(), source })
     }
+}
 
-    async fn connect(&self) -> io::Result<TcpStream> {
-        match &self.route.proxy {
-            Some(proxy) => proxy.connect(&self.endpoint).await,
-            None => addresses::connect(self.endpoint.host(), self.endpoint.port()).await,
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn next_address_is_tried_if_one_accepts_and_stays_silent() {
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let next = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let limit = Duration::from_secs(30);
+        let tls = crate::tls::unverified_config(None).unwrap();
+        let dialer = Dialer::with_alpn(&[], &Endpoint::new("api.test".to_owned(), 6443), tls, limit);
+        tokio::select! {
+            ended = dialer.handshake_with_any(vec![silent.local_addr().unwrap(), next.local_addr().unwrap()]) => {
+                panic!("{:?}", ended.map(drop))
+            }
+            accepted = tokio::time::timeout(limit, next.accept()) => assert!(accepted.is_ok()),
         }
     }
 }

@@ -49,6 +49,8 @@ impl Collector for StatusCollector {
             let encoder = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
             ConstCounter::new(value).encode(encoder)?;
         }
+        // A member on an old disk may know none of the others.
+        let diverged = self.0.comparison.divergence().map_or(0, |found| found.others.len().max(1) as u64);
         let gauges = [
             ("etcd_server_has_leader", "Whether an active leader exists", u64::from(status.has_live_leader())),
             ("etcd_server_is_leader", "Whether this member is the leader", u64::from(status.leadership.is_leader)),
@@ -70,6 +72,7 @@ impl Collector for StatusCollector {
             ("xebec_store_term", "The current Raft term", status.leadership.term),
             ("xebec_store_last_log_index", "Index of the last entry in this member's log", status.last_log_index),
             ("xebec_store_members", "Members of the cluster", status.members.len() as u64),
+            ("xebec_store_diverged_members", "Members whose state differs from this member's", diverged),
             ("xebec_store_free_bytes", "Free space on the store's file system", self.0.space.free()),
             (
                 "xebec_store_no_space",

@@ -9,6 +9,7 @@ use crate::config::StoreConfig;
 use crate::disk::Space;
 use crate::maintenance::Maintenance;
 use crate::member::{Member, MemberNode};
+use crate::membership::comparison::Comparison;
 use crate::membership::{MembershipChanges, Removal};
 use crate::metrics::Instruments;
 use crate::peer_service::PeerService;
@@ -33,6 +34,7 @@ pub(crate) struct Core {
     peers: Arc<Peers>,
     pub(super) space: Arc<Space>,
     pub(super) removal: Arc<Removal>,
+    pub(super) comparison: Arc<Comparison>,
     pub(crate) membership: Arc<MembershipChanges>,
     pub(super) proposer: Arc<Proposer>,
     pub(crate) reader: Arc<Reader>,
@@ -86,6 +88,7 @@ impl Core {
         });
         let (data_dir, cluster_id) = (config.data_dir.clone(), config.cluster_id.clone());
         Core {
+            comparison: Arc::new(Comparison::new(node.clone(), peers.clone())),
             data_dir,
             cluster_id,
             node,
@@ -110,6 +113,7 @@ impl Core {
             snapshots: self.snapshots.clone(),
             space: self.space.clone(),
             removal: self.removal.clone(),
+            comparison: self.comparison.clone(),
             proposer: self.proposer.clone(),
             reader: self.reader.clone(),
             stop,
@@ -174,11 +178,11 @@ impl Core {
         metrics.membership_config.nodes().map(status).collect()
     }
 
-    /// Whether a member responded within 1.5 election timeouts. Known only on the leader.
+    /// Whether a member responded within 1.5 of its election timeouts. Known only on the leader.
     fn reachable(&self, metrics: &Metrics, id: u64) -> Option<bool> {
         metrics.heartbeat.as_ref()?;
         let age = member_age(metrics, id);
-        Some(id == self.node.id || age.is_some_and(|age| age < self.node.elections.timeout() * 3 / 2))
+        Some(id == self.node.id || age.is_some_and(|age| age < self.node.elections.timeout_of(id) * 3 / 2))
     }
 }
 

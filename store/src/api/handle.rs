@@ -22,7 +22,7 @@ use crate::config::StoreConfig;
 use crate::error::StoreError;
 use crate::member::Member;
 use crate::requests::{HashReport, ProposalPurpose};
-use crate::status::{Leadership, StoreStatus};
+use crate::status::{Divergence, Leadership, StoreStatus};
 use crate::watch::{Watch, WatchError, WatchOptions};
 
 /// Timeout for the leadership transfer on shutdown.
@@ -134,6 +134,22 @@ impl Store {
     /// Compares the state hashes of all members at one log entry. Fails without a majority.
     pub async fn hash_check(&self, deadline: Instant) -> Result<HashReport, StoreError> {
         self.core.hash_check().run(deadline).await
+    }
+
+    /// Returns what the members' own comparisons have found, or `None` if all agree.
+    pub fn divergence(&self) -> Option<Divergence> {
+        self.core.comparison.divergence()
+    }
+
+    /// Waits until Raft has stopped, and returns why. After a failure, opening the store again repairs it or names the
+    /// damage.
+    pub async fn stopped(&self) -> StoreError {
+        let mut leadership = self.leadership();
+        while leadership.changed().await.is_ok() {}
+        let failure = self.core.node.metrics().running_state.err();
+        StoreError::Stopped {
+            reason: failure.map_or_else(|| "an internal error".to_owned(), |fatal| fatal.to_string()),
+        }
     }
 
     /// Subscribes to leadership changes.

@@ -19,9 +19,10 @@ use crate::config::StoreConfig;
 use crate::disk::{Disk, MeteredDisk};
 use crate::error::StoreError;
 use crate::maintenance;
-use crate::membership::removal;
+use crate::membership::{comparison, removal};
 use crate::metrics::Instruments;
 use crate::peer_service::PeerService;
+use crate::raft::agreement::Agreement;
 use crate::raft::election::{self, Elections};
 use crate::raft::metrics::MetricsWatch;
 use crate::raft::watchdog::Watchdog;
@@ -72,6 +73,8 @@ async fn start(
     let applied_state = Arc::new(AppliedState::new(newest, config.observer.clone(), clock, config.tuning.watch_bytes));
     let peers = Arc::new(peers_of(&config));
     let elections = Arc::new(Elections::new(config.tuning.timing));
+    let findings = comparison::saved_findings(&*config.world.disk, &config.data_dir)?;
+    let agreement = Arc::new(Agreement::new(applied_state.clone(), wal.clone(), findings.clone(), elections.timeout()));
     let raft_parts = RaftParts {
         node_id: config.node_id,
         config: raft_config(&config.cluster_id, config.tuning.timing).map_err(|error| startup_error(&error))?,
@@ -82,6 +85,7 @@ async fn start(
             snapshots: snapshots.clone(),
             watchdog: Arc::new(Watchdog::new(&config.tuning, elections.clone())),
             elections: elections.clone(),
+            agreement: agreement.clone(),
             instruments: instruments.clone(),
         },
         applied_state: applied_state.clone(),
@@ -90,7 +94,7 @@ async fn start(
     let raft = raft_parts.start(&raft_threads).await?;
     let ((reads, read_requests), (writes, write_requests)) = (ReadQueue::new(), WriteQueue::new());
     let leadership = watch::Sender::new(Leadership::default());
-    let node = Arc::new(RaftNode::new(config.node_id, raft, leadership.subscribe(), elections));
+    let node = Arc::new(RaftNode::new(config.node_id, raft, leadership.subscribe(), elections, agreement));
     let core = Arc::new(Core::new(
         &config,
         CoreParts { node, applied_state, wal, snapshots, peers, reads, writes, instruments },
@@ -98,7 +102,9 @@ async fn start(
     raft_threads.spawn(Box::pin(leadership::track_leadership(core.node.clone(), core.instruments.clone(), leadership)));
     raft_threads.spawn(Box::pin(election::run(core.node.clone())));
     let (stop, stopped) = watch::channel(false);
+    let comparing = core.comparison.clone().run(config.world.disk.clone(), config.data_dir, findings);
     let parts = MemberTasks {
+        comparison: raft_threads.spawn(Box::pin(comparing)),
         servers: serve(config.world.listener, &core, &raft_threads, &stopped),
         queues: [
             spawn(reads::serve(core.reader.clone(), read_requests)),

@@ -28,6 +28,7 @@ pub(crate) struct MemberTasks {
     pub(crate) queues: [JoinHandle<()>; 2],
     pub(crate) maintenance: JoinHandle<()>,
     pub(crate) removal: JoinHandle<()>,
+    pub(crate) comparison: JoinHandle<()>,
     pub(crate) checkpointer: Checkpointer,
     pub(crate) timely: PriorityRuntime,
     /// The lock on the data directory.
@@ -42,10 +43,13 @@ impl Running {
     /// Stops everything in an order that loses no data. Later calls do nothing.
     pub(crate) async fn stop(&self, core: &Core) {
         let tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let Some(MemberTasks { mut servers, queues, maintenance, removal, checkpointer, timely, lock }) = tasks else {
+        let Some(MemberTasks { mut servers, queues, maintenance, removal, comparison, checkpointer, timely, lock }) =
+            tasks
+        else {
             return;
         };
         self.stop.send_replace(true);
+        comparison.abort();
         if let Err(error) = core.node.raft.shutdown().await {
             tracing::warn!(%error, "failed to shut down raft cleanly");
         }

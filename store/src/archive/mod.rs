@@ -11,7 +11,7 @@ mod rebuild;
 mod summary;
 
 pub(crate) use export::export;
-pub use rebuild::{RebuildOptions, recover, restore};
+pub use rebuild::{RebuildOptions, recover, recover_with_floor, restore};
 pub use summary::{KeyUsage, SavedState, StateSummary, inspect};
 
 pub use crate::snapshot::file::verify;

@@ -24,7 +24,7 @@ use crate::recovery::{self, Disks, identity, wal_options};
 use crate::snapshot::SnapshotDir;
 use crate::state::StateImage;
 use crate::tuning::Tuning;
-use crate::wal::{EntryId, SavedVote, Wal};
+use crate::wal::{EndMark, EntryId, SavedVote, Wal};
 
 /// Bytes of log entries replayed per batch.
 const REPLAY_BYTES: usize = 4 << 20;
@@ -40,6 +40,14 @@ pub struct RebuildOptions {
     pub member: Member,
     /// The number of revisions to skip so that none is issued twice. Must exceed the number that may have been lost.
     pub skip_revisions: u64,
+}
+
+impl RebuildOptions {
+    /// Returns options that skip from `revision` to `floor` instead, if that is higher.
+    pub fn with_floor(&self, floor: u64, revision: u64) -> RebuildOptions {
+        let skip_revisions = if floor > revision { floor - revision } else { self.skip_revisions };
+        RebuildOptions { skip_revisions, ..self.clone() }
+    }
 }
 
 /// Builds the data directory from an exported file.
@@ -61,6 +69,11 @@ impl SavedState {
 /// Rebuilds the data directory from its own contents: the latest state and all log entries after it. Entries not known
 /// to be committed are included, because they may have been.
 pub async fn recover(to: &RebuildOptions) -> Result<StateSummary, StoreError> {
+    recover_with_floor(to, 0).await
+}
+
+/// Like [`recover`], but the new cluster starts at revision `floor` if that is higher than its last one.
+pub async fn recover_with_floor(to: &RebuildOptions, floor: u64) -> Result<StateSummary, StoreError> {
     let dir = &to.data_dir;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let disks = Disks { log: disk.clone(), rest: disk.clone(), checkpoint: Checkpoint::Sled };
@@ -70,7 +83,10 @@ pub async fn recover(to: &RebuildOptions) -> Result<StateSummary, StoreError> {
         reason: "the directory has never been used by a cluster member".to_owned(),
     })?;
     let lock = recovery::lock(&*disk, dir)?;
-    let mut recovered = recovery::recover(&disks, dir, found.cluster_id(), wal_options(&Tuning::default()), lock)?;
+    // A log that has lost its end may be the best that is left.
+    let mark = EndMark::default();
+    let mut recovered =
+        recovery::recover(&disks, dir, found.cluster_id(), wal_options(&Tuning::default()), mark, lock)?;
     let mut image = std::mem::take(&mut recovered.newest);
     replay_log(&recovered.wal, &mut image)?;
     let term = recovered.wal.vote().map_or(0, |vote| vote.term);
@@ -78,7 +94,7 @@ pub async fn recover(to: &RebuildOptions) -> Result<StateSummary, StoreError> {
     recovered.wal.close().await;
     drop(recovered.backend);
     let summary = summarize(found.cluster_id().to_owned(), &image, 0, |_| String::new());
-    write_new_cluster(image, last, term, to).await?;
+    write_new_cluster(image, last, term, &to.with_floor(floor, summary.revision)).await?;
     Ok(summary)
 }
 

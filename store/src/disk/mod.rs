@@ -14,6 +14,7 @@ pub(crate) mod faulty;
 pub(crate) mod memory;
 mod metered;
 mod real;
+pub(crate) mod small_file;
 mod space;
 
 use std::io;

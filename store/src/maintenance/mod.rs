@@ -177,7 +177,7 @@ impl SnapshotTrigger {
             *self = SnapshotTrigger { entries, bytes, inherited: 0 };
             return true;
         }
-        is_oversized(parts.snapshots.largest_state_bytes(), image.state.bytes())
+        parts.snapshots.has_damaged() || is_oversized(parts.snapshots.largest_state_bytes(), image.state.bytes())
     }
 }
 

@@ -183,6 +183,9 @@ impl MembershipChanges {
         expected: &StoredMembership,
         deadline: Instant,
     ) -> Result<(), StoreError> {
+        if !self.node.holds_lease() {
+            return Err(StoreError::NotLeader { leader: None });
+        }
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id: *expected.log_id() }];
         let changed = timeout_at(deadline, self.node.raft.change_membership_if(change, false, unchanged)).await;
         changed.map_err(|_| StoreError::Timeout)?.map(drop).map_err(to_store_error)

@@ -1,6 +1,7 @@
-//! Cluster membership: adding and removing members, and detecting this member's own removal.
+//! Cluster membership: adding and removing members, comparing their states, and detecting this member's own removal.
 
 mod changes;
+pub(crate) mod comparison;
 pub(crate) mod removal;
 
 pub(crate) use changes::{MembershipChanges, is_caught_up};

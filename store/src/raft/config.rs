@@ -7,20 +7,22 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 
 use crate::tuning::Timing;
 
-/// Long enough for a large snapshot over a slow network.
-const SNAPSHOT_TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a member may take to verify and install a snapshot after its last byte has arrived.
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// openraft rejects writes whenever a round trip exceeds its lease, which is fixed. So the lease is longer than any
+/// election timeout, and `election/` applies a measured one instead.
+const FIXED_LEASE: Duration = Duration::from_secs(60);
 
 /// Returns the openraft configuration for `timing`.
 pub(crate) fn raft_config(cluster: &str, timing: Timing) -> Result<Arc<Config>, ConfigError> {
     let config = Config {
         cluster_name: cluster.to_owned(),
-        // `election/` triggers heartbeats and elections, based on its measurements. These timeouts only define the
-        // lease during which openraft rejects votes, which is slightly shorter than any member's election timeout.
+        // `election/` triggers heartbeats and elections, based on its measurements.
         enable_tick: false,
         heartbeat_interval: millis(timing.heartbeat),
         election_timeout_min: millis(timing.election_timeout) * 3 / 5,
-        election_timeout_max: millis(timing.election_timeout) * 4 / 5,
-        install_snapshot_timeout: millis(SNAPSHOT_TRANSFER_TIMEOUT),
+        election_timeout_max: millis(FIXED_LEASE),
+        install_snapshot_timeout: millis(SNAPSHOT_INSTALL_TIMEOUT),
         max_payload_entries: 4096,
         // A lagging follower gets entries as long as they exist, and a snapshot only once they are purged.
         replication_lag_threshold: u64::MAX,
@@ -33,9 +35,8 @@ pub(crate) fn raft_config(cluster: &str, timing: Timing) -> Result<Arc<Config>, 
         // A restarted leader that resumed without an election would not know what was committed while it was down, and
         // would serve linearizable reads from a stale state.
         enable_leader_restore: Some(false),
-        // Corruption at the very end of a log is indistinguishable from a batch that was never synced, so a member may
-        // restart without entries that it had acknowledged. The leader must resend them; otherwise it would retry the
-        // later entries forever.
+        // A member on an old copy of its whole disk lacks entries that it had acknowledged. Without this the leader
+        // would never resend them. Until they have arrived, `agreement.rs` keeps the member's vote from doing harm.
         allow_log_reversion: Some(true),
         // Redial quickly, so that a restarted peer does not wait long for its leader.
         backoff: "50ms 100ms ...400ms".to_owned(),

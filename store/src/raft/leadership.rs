@@ -29,19 +29,24 @@ pub(crate) async fn track_leadership(
     leadership: watch::Sender<Leadership>,
 ) {
     let (mut metrics, mut roles, mut last_leader) = (node.watch_metrics(), node.roles.clone(), None);
+    let mut findings = node.agreement.findings.subscribe();
     loop {
         // Read the roles first, because the metrics are published after them.
         let (lease, seen) = (node.elections.lease(), roles.with_latest(ServerMetrics::clone));
-        let (current, lease_remaining, is_settled) = metrics.with_latest(|metrics| {
+        let (mut current, lease_remaining, is_settled) = metrics.with_latest(|metrics| {
             let lease_remaining = lease_remaining(metrics, lease);
             (leadership_of(metrics, lease_remaining), lease_remaining, is_settled(metrics, &seen, lease_remaining))
         });
+        if current.leader.is_some_and(|leader| !node.agreement.works_with(leader)) {
+            current = Leadership { term: current.term, ..Leadership::default() };
+        }
         if current.leader.is_some() && std::mem::replace(&mut last_leader, current.leader) != current.leader {
             instruments.leader_changed();
         }
         leadership.send_if_modified(|before| std::mem::replace(before, current) != current);
         let running = tokio::select! {
             changed = roles.changed() => changed,
+            Ok(()) = findings.changed() => true,
             changed = metrics.changed(), if !is_settled => changed,
             () = node.elections.lease_shortened(), if current.is_leader => true,
             () = sleep(lease_remaining.saturating_add(MARGIN)), if current.is_leader => true,
@@ -54,7 +59,7 @@ pub(crate) async fn track_leadership(
 }
 
 /// Returns how long this member remains leader without further responses. Unlimited for a sole voter.
-fn lease_remaining(metrics: &Metrics, lease: Duration) -> Duration {
+pub(super) fn lease_remaining(metrics: &Metrics, lease: Duration) -> Duration {
     if metrics.state != ServerState::Leader || metrics.running_state.is_err() {
         return Duration::ZERO;
     }

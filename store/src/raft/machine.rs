@@ -20,7 +20,7 @@ use crate::metrics::Instruments;
 use crate::protocol::codec::invalid;
 use crate::protocol::types::{Entry, LogId, Proposal, Reply, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::{Snapshot, SnapshotDir, SnapshotFile};
-use crate::state::{AppliedChanges, AppliedState, StateImage};
+use crate::state::{AppliedChanges, AppliedState, Position, StateImage};
 use crate::wal::Wal;
 
 /// Maximum number of entries applied and published together.
@@ -67,6 +67,7 @@ impl Applier {
         let mut replies = Vec::with_capacity(count);
         for (entry, responder) in batch {
             let outcome = apply_entry(&mut image, entry, &mut changes, &self.instruments)?;
+            changes.positions.extend(Position::of(&image));
             replies.extend(responder.map(|responder| (responder, outcome)));
         }
         let revision = image.state.revision();

@@ -2,6 +2,7 @@
 //!
 //! The layers above use it through [`RaftNode`]. Its messages travel through `transport/`.
 
+pub(crate) mod agreement;
 mod config;
 pub(crate) mod election;
 pub(crate) mod leadership;

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Raft;
+use super::agreement::Agreement;
 use super::election::Elections;
 use super::metrics::{Metrics, MetricsWatch, ServerMetrics, quorum_age};
 use crate::error::StoreError;
@@ -33,6 +34,7 @@ pub(crate) struct RaftNode {
     pub(crate) roles: MetricsWatch<ServerMetrics>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) elections: Arc<Elections>,
+    pub(crate) agreement: Arc<Agreement>,
     started: Instant,
 }
 
@@ -42,9 +44,10 @@ impl RaftNode {
         raft: Raft,
         leadership: watch::Receiver<Leadership>,
         elections: Arc<Elections>,
+        agreement: Arc<Agreement>,
     ) -> RaftNode {
         let roles = MetricsWatch::new(raft.server_metrics());
-        RaftNode { id, raft, roles, leadership, elections, started: Instant::now() }
+        RaftNode { id, raft, roles, leadership, elections, agreement, started: Instant::now() }
     }
 
     pub(crate) fn metrics(&self) -> Metrics {
@@ -57,7 +60,7 @@ impl RaftNode {
 
     /// Returns the leader according to openraft. It may have failed since.
     pub(crate) fn presumed_leader(&self) -> Option<u64> {
-        self.roles.with_latest(|roles| roles.current_leader)
+        self.roles.with_latest(|roles| roles.current_leader).filter(|leader| self.agreement.works_with(*leader))
     }
 
     pub(crate) fn peer_address(&self, id: u64) -> Option<String> {
@@ -70,6 +73,17 @@ impl RaftNode {
             ServerState::Leader => self.leadership.borrow().is_leader,
             _ => !self.elections.is_leader_lost(),
         }
+    }
+
+    /// Whether this member leads and may append. Without a quorum an entry would have an unknown outcome.
+    pub(crate) fn holds_lease(&self) -> bool {
+        // The published state is cheaper to read, but may lag.
+        let is_leader = self.leadership.borrow().is_leader;
+        is_leader
+            || !self
+                .watch_metrics()
+                .with_latest(|metrics| super::leadership::lease_remaining(metrics, self.elections.lease()))
+                .is_zero()
     }
 
     /// Fails with `NotLeader` unless this member is the leader.

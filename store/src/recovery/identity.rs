@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::disk::{Disk, io_error};
+use crate::disk::{Disk, small_file};
 use crate::error::StoreError;
 
 const FILE_NAME: &str = "member.json";
@@ -75,34 +75,17 @@ impl Identity {
 
 /// Reads a directory's identity. Returns `None` if it has never been used.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Identity>, StoreError> {
-    let names = disk.list(dir).map_err(io_error("list", dir))?;
-    if !names.iter().any(|name| name == FILE_NAME) {
-        return Ok(None);
-    }
+    let Some(bytes) = small_file::read(disk, dir, FILE_NAME)? else { return Ok(None) };
     let path = dir.join(FILE_NAME);
-    let read = || {
-        let file = disk.open(&path)?;
-        let mut bytes = vec![0; file.length()? as usize];
-        file.read_at(0, &mut bytes).map(|()| bytes)
-    };
-    let bytes = read().map_err(io_error("read", &path))?;
     let parsed = serde_json::from_slice::<IdentityFile>(&bytes).map_err(|error| error.to_string());
     parsed.and_then(IdentityFile::checked).map(Some).map_err(|reason| StoreError::Corrupt { path, reason })
 }
 
 /// Durably writes a directory's identity.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, expected_identity: &Identity) -> Result<(), StoreError> {
-    let (path, temporary) = (dir.join(FILE_NAME), dir.join("member.json.new"));
     let bytes = serde_json::to_vec(&IdentityFile::of(expected_identity.clone()))
         .expect("numbers and a string always serialize");
-    let write = || {
-        let file = disk.create(&temporary, 0)?;
-        file.write_at(0, &bytes)?;
-        file.sync()?;
-        disk.rename(&temporary, &path)?;
-        disk.sync_dir(dir)
-    };
-    write().map_err(io_error("write", &path))
+    small_file::write(disk, dir, FILE_NAME, &bytes)
 }
 
 fn describe(identity: &Identity) -> String {

@@ -17,7 +17,7 @@ use crate::error::StoreError;
 use crate::snapshot::SnapshotDir;
 use crate::state::StateImage;
 use crate::tuning::Tuning;
-use crate::wal::{Wal, WalOptions};
+use crate::wal::{EndMark, Wal, WalOptions};
 
 /// Bytes of recent log entries cached in memory for up-to-date followers. Lagging followers are served from disk.
 const LOG_CACHE: usize = 4 << 20;
@@ -67,7 +67,9 @@ pub(crate) fn claim_and_recover(
     if is_used && !has_log {
         return Err(StoreError::Emptied { path: dir.join("wal"), node_id: expected.node_id() });
     }
-    let recovered = recover(disks, dir, expected.cluster_id(), options, lock)?;
+    let mark = EndMark::open(&*disks.rest, dir, !has_log);
+    let recovered = recover(disks, dir, expected.cluster_id(), options, mark, lock)?;
+    check_log_reaches_checkpoint(dir, &recovered)?;
     if !is_used {
         // Written after the log, so that an identity file proves that a log existed.
         identity::write(&*disks.rest, dir, expected)?;
@@ -88,9 +90,10 @@ pub(crate) fn recover(
     dir: &Path,
     cluster_id: &str,
     options: WalOptions,
+    mark: EndMark,
     lock: DirLock,
 ) -> Result<Recovered, StoreError> {
-    let wal = Wal::open(disks.log.clone(), &dir.join("wal"), options)?;
+    let wal = Wal::open_marked(disks.log.clone(), &dir.join("wal"), options, mark)?;
     let (snapshots, snapshot) = SnapshotDir::open(disks.rest.clone(), &dir.join("snap"), cluster_id)?;
     let mut backend = disks.checkpoint.backend(dir);
     let checkpointed = backend.load()?.unwrap_or_default();
@@ -98,6 +101,19 @@ pub(crate) fn recover(
         snapshot.filter(|snapshot| snapshot.applied > checkpointed.applied).unwrap_or_else(|| checkpointed.clone());
     check_gap(dir, &wal, &newest)?;
     Ok(Recovered { wal, snapshots, backend, checkpointed, newest, lock })
+}
+
+/// A checkpoint is never ahead of the synced log, or of the snapshot that replaces the log. This finds a loss that the end
+/// mark has missed.
+fn check_log_reaches_checkpoint(dir: &Path, recovered: &Recovered) -> Result<(), StoreError> {
+    let last = recovered.wal.extent().last.map_or(0, |last| last.index);
+    let in_snapshot = recovered.snapshots.newest().and_then(|snapshot| snapshot.meta.last_log_id);
+    let applied = recovered.checkpointed.applied_index();
+    if applied <= last || recovered.checkpointed.applied <= in_snapshot {
+        return Ok(());
+    }
+    let reason = format!("the log ends at entry {last}, but was synced up to {applied}");
+    Err(StoreError::Corrupt { path: dir.join("wal"), reason })
 }
 
 /// Checks that no entries are missing between the state and the start of the log.

@@ -166,6 +166,9 @@ impl Proposer {
     }
 
     async fn write(&self, pending: &PendingCommand, deadline: Instant) -> Result<Outcome, AttemptError> {
+        if !self.node.holds_lease() {
+            return Err(AttemptError::Refused);
+        }
         let body = || wire::decode_body(&pending.command).ok().map(|(_, body)| body);
         self.space.record_write(pending.command.len() as u64);
         self.space.check(body, pending.purpose == ProposalPurpose::Freeing).map_err(AttemptError::Failed)?;

@@ -61,7 +61,8 @@ pub(crate) async fn serve(node: Arc<RaftNode>, mut receiver: mpsc::Receiver<Queu
 
 async fn write(node: Arc<RaftNode>, proposals: Vec<Proposal>, answers: Vec<oneshot::Sender<WriteResult>>) {
     let mut results = match node.raft.client_write_many(proposals).await {
-        Ok(results) => results,
+        // The stream ends early if the engine stops.
+        Ok(results) => results.fuse(),
         Err(fatal) => return answers.into_iter().for_each(|answer| drop(answer.send(Err(fatal.clone())))),
     };
     for answer in answers {

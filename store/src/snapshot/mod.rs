@@ -40,12 +40,13 @@ pub(crate) struct SnapshotFile {
     checked: Option<StateImage>,
 }
 
-/// A valid snapshot.
+/// A snapshot that was valid when it was written or loaded.
 struct StoredSnapshot {
     meta: SnapshotMeta,
     file: SnapshotFile,
     /// Total size of its keys and values, in bytes.
     state_bytes: u64,
+    is_damaged: bool,
 }
 
 /// The snapshot directory.
@@ -257,7 +258,29 @@ impl SnapshotDir {
 
     /// Opens a snapshot for sending.
     pub(crate) fn open_file(&self, snapshot: &SnapshotFile) -> io::Result<Arc<dyn DiskFile>> {
-        self.disk.open(&snapshot.path)
+        if self.retained().iter().any(|retained| retained.is_damaged && retained.file.path == snapshot.path) {
+            return Err(invalid("the snapshot is damaged, and is being replaced"));
+        }
+        self.disk.open(&snapshot.path).inspect_err(|error| self.note_damage(snapshot, error))
+    }
+
+    /// Reads a snapshot that a peer has refused.
+    pub(crate) fn verify(&self, snapshot: &SnapshotFile) -> io::Result<()> {
+        file::verify(&*self.open_file(snapshot)?).inspect_err(|error| self.note_damage(snapshot, error))
+    }
+
+    fn note_damage(&self, snapshot: &SnapshotFile, error: &io::Error) {
+        if (is_damage(error) || error.kind() == io::ErrorKind::NotFound)
+            && let Some(retained) = self.retained().iter_mut().find(|retained| retained.file.path == snapshot.path)
+        {
+            tracing::warn!(%error, path = %snapshot.path.display(), "replacing a damaged snapshot; check the disk");
+            retained.is_damaged = true;
+        }
+    }
+
+    /// Whether a new snapshot is needed to replace a damaged one.
+    pub(crate) fn has_damaged(&self) -> bool {
+        self.retained().iter().any(|retained| retained.is_damaged)
     }
 
     fn rename_into_place(&self, incoming: Incoming, image: &StateImage) -> io::Result<SnapshotFile> {
@@ -273,11 +296,14 @@ impl SnapshotDir {
     fn retain(&self, image: &StateImage, file: SnapshotFile, count: usize) -> io::Result<()> {
         let mut retained = self.retained();
         retained.retain(|other| other.file.path != file.path);
-        retained.push(StoredSnapshot { meta: image.meta(), file, state_bytes: image.state.bytes() });
+        retained.push(StoredSnapshot { meta: image.meta(), file, state_bytes: image.state.bytes(), is_damaged: false });
         // A local snapshot may complete after a newer one has arrived from the leader.
-        retained.sort_by_key(|retained| retained.meta.last_log_id);
+        retained.sort_by_key(|retained| (!retained.is_damaged, retained.meta.last_log_id));
         let surplus = retained.len().saturating_sub(count);
-        retained.drain(..surplus).try_for_each(|old| self.disk.remove(&old.file.path))
+        retained.drain(..surplus).try_for_each(|old| match self.disk.remove(&old.file.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        })
     }
 
     fn path_for(&self, image: &StateImage, suffix: &str) -> PathBuf {

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use xebec_kv::{Event, HashMark};
 
+use super::trail::{Position, Trail};
 use super::{Batch, Feed, StateImage};
 use crate::state::LeaderClock;
 use crate::state::observer::ApplyObserver;
@@ -20,6 +21,7 @@ const MAX_HASH_MARKS: usize = 16;
 pub(crate) struct AppliedChanges {
     pub(crate) batches: Vec<Batch>,
     pub(crate) marks: Vec<HashMark>,
+    pub(crate) positions: Vec<Position>,
 }
 
 impl AppliedChanges {
@@ -45,6 +47,7 @@ pub(crate) struct AppliedState {
     feed: Feed,
     /// The results of the latest hash checks.
     marks: Mutex<VecDeque<HashMark>>,
+    trail: Mutex<Trail>,
 }
 
 impl AppliedState {
@@ -59,7 +62,16 @@ impl AppliedState {
         let applied = watch::Sender::new(image.applied_index());
         clock.observe(image.state.time_ms());
         let feed = Feed::new(image.state.revision(), watch_bytes);
-        AppliedState { image: ArcSwap::from_pointee(image), applied, clock, observer, feed, marks: Mutex::default() }
+        let trail = Mutex::new(Trail::starting_at(&image));
+        AppliedState {
+            image: ArcSwap::from_pointee(image),
+            applied,
+            clock,
+            observer,
+            feed,
+            marks: Mutex::default(),
+            trail,
+        }
     }
 
     pub(crate) fn image(&self) -> Arc<StateImage> {
@@ -83,6 +95,7 @@ impl AppliedState {
     pub(crate) fn publish(&self, image: StateImage, changes: AppliedChanges) {
         let (state, index) = (image.state.clone(), image.applied_index());
         self.clock.observe(state.time_ms());
+        self.trail().extend(changes.positions);
         self.image.store(Arc::new(image));
         changes.batches.iter().for_each(|batch| self.observer.applied(&state, &batch.events));
         self.feed.extend(changes.batches);
@@ -94,6 +107,7 @@ impl AppliedState {
     pub(crate) fn replace(&self, image: StateImage) {
         let (state, index) = (image.state.clone(), image.applied_index());
         self.clock.observe(state.time_ms());
+        *self.trail() = Trail::starting_at(&image);
         self.image.store(Arc::new(image));
         self.observer.restored(&state);
         self.feed.restart(state.revision());
@@ -116,6 +130,10 @@ impl AppliedState {
             }
             timeout_at(deadline, applied.changed()).await.ok()?.ok()?;
         }
+    }
+
+    pub(crate) fn trail(&self) -> MutexGuard<'_, Trail> {
+        self.trail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn notify(&self, index: u64) {

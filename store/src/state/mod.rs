@@ -8,6 +8,7 @@ mod image;
 mod leader_clock;
 mod observer;
 mod ring;
+mod trail;
 
 pub(crate) use applied::{AppliedChanges, AppliedState};
 pub(crate) use feed::{Feed, Signal};
@@ -15,3 +16,4 @@ pub(crate) use image::StateImage;
 pub(crate) use leader_clock::LeaderClock;
 pub use observer::{ApplyObserver, NoObserver};
 pub(crate) use ring::{Batch, RingLookup};
+pub(crate) use trail::{Position, Verdict};

@@ -176,3 +176,16 @@ async fn opening_a_locked_directory_fails() {
     assert!(matches!(locked, Err(StoreError::Io { operation: "lock", .. })), "{:?}", locked.err());
     drop(first);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn checkpoint_reveals_an_old_log_without_an_end_mark() {
+    let mut cluster = TestCluster::with_voters(1, Tuning::default()).await;
+    let segment = cluster.data_dir(1).join("wal/0000000000000001.seg");
+    let old = std::fs::read(&segment).unwrap();
+    cluster.write(1, "/k", "acknowledged").await.unwrap();
+    cluster.shutdown(1).await;
+    std::fs::write(&segment, old).unwrap();
+    std::fs::remove_file(cluster.data_dir(1).join("log-end")).unwrap();
+    let error = cluster.start(1).await.map(drop).unwrap_err();
+    assert!(matches!(&error, StoreError::Corrupt { reason, .. } if reason.starts_with("the log ends")), "{error:?}");
+}

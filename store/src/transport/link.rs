@@ -18,7 +18,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
@@ -26,12 +26,14 @@ use xebec_proto::peer::peer_client::PeerClient;
 use xebec_proto::peer::{RaftMessage, SnapshotChunk};
 
 use super::pipeline::{Pipeline, ReplicationSession, ResponseTimeout};
+use super::progress::Progress;
 use super::{ChannelKind, Peers};
 use crate::disk::DiskFile;
 use crate::member::MemberNode;
 use crate::metrics::{HeartbeatGuard, Instruments};
 use crate::protocol::codec;
 use crate::protocol::types::{TypeConfig, Vote};
+use crate::raft::agreement::Agreement;
 use crate::raft::election::Elections;
 use crate::raft::watchdog::{LeaderTerm, Watchdog};
 use crate::snapshot::{Snapshot, SnapshotDir, SnapshotFile};
@@ -41,6 +43,9 @@ const OPEN_STREAM_TIMEOUT: Duration = Duration::from_secs(3);
 /// A vote takes at most two round trips and a disk sync. openraft's own limit is the time between two elections.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(3);
 const CHUNK_BYTES: usize = 512 << 10;
+/// The delays before a snapshot that a member has refused is sent again.
+const MIN_RESEND_DELAY: Duration = Duration::from_secs(1);
+const MAX_RESEND_DELAY: Duration = Duration::from_secs(30);
 
 type RpcError = RPCError<TypeConfig>;
 
@@ -50,6 +55,7 @@ pub(crate) struct LinkFactory {
     pub(crate) snapshots: Arc<SnapshotDir>,
     pub(crate) watchdog: Arc<Watchdog>,
     pub(crate) elections: Arc<Elections>,
+    pub(crate) agreement: Arc<Agreement>,
     pub(crate) instruments: Instruments,
 }
 
@@ -60,10 +66,14 @@ pub(crate) struct Link {
     watchdog: Arc<Watchdog>,
     elections: Arc<Elections>,
     instruments: Instruments,
+    agreement: Arc<Agreement>,
     term: LeaderTerm,
     target: u64,
     kind: ChannelKind,
     response_timeout: ResponseTimeout,
+    /// Of the last two heartbeats.
+    round_trips: [Duration; 2],
+    resend_delay: Duration,
     /// The stream cached between two sessions.
     idle: Option<Pipeline>,
 }
@@ -77,6 +87,7 @@ impl LinkFactory {
             watchdog: self.watchdog.clone(),
             elections: self.elections.clone(),
             instruments: self.instruments.clone(),
+            agreement: self.agreement.clone(),
             term: LeaderTerm::start(),
             target,
             kind,
@@ -85,6 +96,8 @@ impl LinkFactory {
             } else {
                 ResponseTimeout::MAX
             },
+            round_trips: Default::default(),
+            resend_delay: MIN_RESEND_DELAY,
             idle: None,
         }
     }
@@ -108,6 +121,9 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
 
 impl Link {
     fn client(&self) -> Result<PeerClient<Channel>, RpcError> {
+        if !self.agreement.works_with(self.target) {
+            return Err(unreachable_peer(&io::Error::other("the members' states have diverged")));
+        }
         let address = self.peers.address(self.target);
         self.peers.client(self.target, &address, self.kind).map_err(|error| unreachable_peer(&error))
     }
@@ -131,8 +147,56 @@ impl Link {
     pub(super) fn record_response(&mut self, took: Duration, peer_timeout_ms: Option<u32>) {
         if self.kind == ChannelKind::Heartbeat {
             self.response_timeout = self.response_timeout.next(peer_timeout_ms.map(|_| took));
+            self.round_trips = [self.round_trips[1], peer_timeout_ms.map_or(Duration::ZERO, |_| took)];
         }
         peer_timeout_ms.into_iter().for_each(|wait| self.elections.record_follower_timeout(self.target, wait));
+    }
+
+    /// Returns how long heartbeats take, apart from a single late one.
+    pub(super) fn round_trip(&self) -> Duration {
+        self.round_trips[0].min(self.round_trips[1])
+    }
+
+    fn progress(&self) -> Progress {
+        match self.peers.checks(self.target, &self.peers.address(self.target), self.kind) {
+            Ok(client) if self.kind != ChannelKind::Heartbeat => {
+                Progress::follow(client, self.peers.envelope(self.target))
+            }
+            _ => Progress::none(),
+        }
+    }
+
+    async fn send_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        limit: Duration,
+    ) -> Result<SnapshotResponse<TypeConfig>, RpcError> {
+        let head = self.json(&(vote, &snapshot.meta))?;
+        let mut client = self.client()?;
+        let file = self.snapshots.open_file(&snapshot.snapshot).map_err(network_error)?;
+        let length = file.length().map_err(network_error)?;
+        let mut progress = self.progress();
+        progress.started(OPEN_STREAM_TIMEOUT).await;
+        let sent =
+            progress.unless_stalled(Instant::now(), limit, client.install_snapshot(chunks(head, file, length))).await;
+        let status = match sent.ok_or_else(|| network_error(io::ErrorKind::TimedOut.into()))? {
+            Ok(response) => return codec::decode_json(&response.into_inner().payload).map_err(network_error),
+            Err(status) => status,
+        };
+        // A status without a source is the member's answer.
+        if std::error::Error::source(&status).is_none() {
+            self.snapshots.work(move |snapshots| snapshots.verify(&snapshot.snapshot)).await.map_err(network_error)?;
+            let member = self.peers.address(self.target);
+            tracing::warn!(
+                member,
+                cause = status.message(),
+                "a master cannot catch up, because it refuses the snapshot"
+            );
+            sleep(self.resend_delay).await;
+            self.resend_delay = xebec_backoff::next(MIN_RESEND_DELAY, MAX_RESEND_DELAY, self.resend_delay);
+        }
+        Err(rpc_error(&status))
     }
 
     /// Caches a stream that has no requests in flight.
@@ -148,6 +212,7 @@ impl Link {
             return Ok(cached);
         }
         let mut client = self.client()?;
+        let progress = self.progress();
         let (requests, sent) = mpsc::channel(Pipeline::CAPACITY);
         let head = self.message(Bytes::new());
         let opening = async {
@@ -156,7 +221,7 @@ impl Link {
         };
         let opened =
             timeout(OPEN_STREAM_TIMEOUT, opening).await.map_err(|elapsed| network_error(timed_out(elapsed)))?;
-        Ok(Pipeline::new(requests, opened?.into_inner()))
+        Ok(Pipeline::new(requests, opened?.into_inner(), progress))
     }
 
     fn json(&self, message: &impl Serialize) -> Result<RaftMessage, RpcError> {
@@ -238,13 +303,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let head = self.json(&(vote, &snapshot.meta))?;
-        let file = self.snapshots.open_file(&snapshot.snapshot).map_err(network_error)?;
-        let length = file.length().map_err(network_error)?;
-        let mut client = self.client()?;
-        let sending = call_with_timeout(option.hard_ttl(), client.install_snapshot(chunks(head, file, length)));
         tokio::select! {
-            sent = sending => Ok(sent?),
+            sent = self.send_snapshot(vote, snapshot, option.hard_ttl()) => Ok(sent?),
             closed = cancel => Err(closed.into()),
         }
     }

@@ -24,9 +24,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Server;
 use xebec_proto::dial::HTTP_2;
 use xebec_proto::member::PeerIdentity;
+use xebec_proto::peer::peer_checks_server::{PeerChecks, PeerChecksServer};
 use xebec_proto::peer::peer_server::{Peer, PeerServer};
 
 use super::peers::{MAX_MESSAGE, REQUESTS_ALPN};
+use super::progress::CountedStream;
 use super::{Caller, Incoming, IncomingConnections, PeerListener, PeerStream, Traffic};
 
 /// A peer that has not completed the handshake in this time is disconnected.
@@ -39,24 +41,27 @@ const KEEPALIVE: Duration = Duration::from_secs(5);
 const WINDOW: u32 = 4 << 20;
 
 /// Serves `service` on `incoming` until `stop` becomes true, then finishes the requests in flight.
-pub(crate) async fn listen<S: Peer>(
+pub(crate) async fn listen<S: Peer + PeerChecks>(
     incoming: Incoming,
     service: S,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), tonic::transport::Error> {
+    let service = Arc::new(service);
+    let checks = PeerChecksServer::from_arc(service.clone());
     let service =
-        PeerServer::new(service).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE);
+        PeerServer::from_arc(service).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE);
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW * 2)
-        .add_service(service);
+        .add_service(service)
+        .add_service(checks);
     let stopped = async move {
         // An error means that the sender was dropped, which also signals a stop.
         let _gone = stop.wait_for(|stop| *stop).await.is_err();
     };
-    server.serve_with_incoming_shutdown(incoming, stopped).await
+    server.serve_with_incoming_shutdown(incoming.map(|stream| stream.map(CountedStream::new)), stopped).await
 }
 
 /// A TCP listener with TLS.

@@ -9,6 +9,7 @@ mod link;
 mod listener;
 mod peers;
 mod pipeline;
+mod progress;
 
 pub use connection::{
     Caller, Incoming, IncomingConnections, PeerIo, PeerListener, PeerNetwork, PeerStream, PeerTls, Traffic,
@@ -17,3 +18,4 @@ pub(crate) use forward::{ForwardError, Forwarder};
 pub(crate) use link::LinkFactory;
 pub(crate) use listener::{TlsListener, listen};
 pub(crate) use peers::{ChannelKind, Peers, TlsNetwork};
+pub(crate) use progress::PeerConnection;

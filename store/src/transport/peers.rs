@@ -13,6 +13,7 @@ use tonic::transport::Channel;
 use xebec_proto::causes::chain;
 use xebec_proto::dial::{DialError, Endpoint, HTTP_2, connect_lazy};
 use xebec_proto::member::PeerIdentity;
+use xebec_proto::peer::peer_checks_client::PeerChecksClient;
 use xebec_proto::peer::peer_client::PeerClient;
 use xebec_proto::peer::{Envelope, RoomRequest};
 
@@ -37,12 +38,15 @@ pub(crate) enum ChannelKind {
     Snapshot,
     /// Forwarded proposals and reads.
     Forward,
+    Comparison,
 }
 
 impl ChannelKind {
     fn traffic(self) -> Traffic {
         match self {
-            ChannelKind::Heartbeat | ChannelKind::Log | ChannelKind::Snapshot => Traffic::Consensus,
+            ChannelKind::Heartbeat | ChannelKind::Log | ChannelKind::Snapshot | ChannelKind::Comparison => {
+                Traffic::Consensus
+            }
             ChannelKind::Forward => Traffic::Requests,
         }
     }
@@ -146,6 +150,16 @@ impl Peers {
     pub(crate) fn client(&self, to: u64, address: &str, kind: ChannelKind) -> Result<PeerClient<Channel>, PeerError> {
         let channel = self.channel(to, address, kind)?;
         Ok(PeerClient::new(channel).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE))
+    }
+
+    /// Like `client`, for the other service on the same connection.
+    pub(crate) fn checks(
+        &self,
+        to: u64,
+        address: &str,
+        kind: ChannelKind,
+    ) -> Result<PeerChecksClient<Channel>, PeerError> {
+        self.channel(to, address, kind).map(PeerChecksClient::new)
     }
 
     fn channel(&self, to: u64, address: &str, kind: ChannelKind) -> Result<Channel, PeerError> {

@@ -12,11 +12,12 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::Streaming;
 use xebec_proto::peer::RaftMessage;
 
 use super::link::{Link, network_error, rpc_error, suppressed_error};
+use super::progress::Progress;
 use crate::protocol::codec;
 use crate::protocol::types::TypeConfig;
 
@@ -29,7 +30,7 @@ const MAX_IN_FLIGHT: usize = 8;
 pub(super) struct ResponseTimeout(pub(super) Duration);
 
 impl ResponseTimeout {
-    /// Entries wait for the follower's disk. A follower that takes longer than this is treated as dead.
+    /// Entries wait for the follower's disk. A follower that neither receives nor responds for this long is treated as dead.
     pub(super) const MAX: ResponseTimeout = ResponseTimeout(Duration::from_secs(3));
     const MIN: Duration = Duration::from_millis(100);
 
@@ -50,6 +51,7 @@ pub(super) struct Pipeline {
     responses: Streaming<RaftMessage>,
     /// When each unanswered request was sent.
     waiting: VecDeque<Instant>,
+    progress: Progress,
 }
 
 /// One openraft replication run over the stream. Ends when its requests end, or on an error.
@@ -68,8 +70,12 @@ impl Pipeline {
     /// The capacity of the request channel.
     pub(super) const CAPACITY: usize = MAX_IN_FLIGHT;
 
-    pub(super) fn new(requests: mpsc::Sender<RaftMessage>, responses: Streaming<RaftMessage>) -> Pipeline {
-        Pipeline { requests, responses, waiting: VecDeque::new() }
+    pub(super) fn new(
+        requests: mpsc::Sender<RaftMessage>,
+        responses: Streaming<RaftMessage>,
+        progress: Progress,
+    ) -> Pipeline {
+        Pipeline { requests, responses, waiting: VecDeque::new(), progress }
     }
 
     /// Whether the stream is still open and has no pending response.
@@ -80,7 +86,8 @@ impl Pipeline {
     /// Waits for the response to the oldest request, with a timeout.
     async fn next_response(pipeline: &mut Option<Pipeline>, link: &mut Link) -> AppendResult {
         let Some((pipeline, since)) = pipeline.as_mut().and_then(Pipeline::oldest) else { return pending().await };
-        let Ok(received) = timeout_at(since + link.response_timeout(), pipeline.responses.message()).await else {
+        let response = pipeline.progress.unless_stalled(since, link.response_timeout(), pipeline.responses.message());
+        let Some(received) = response.await else {
             link.record_response(since.elapsed(), None);
             return Err(network_error(io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for the follower")));
         };
@@ -145,7 +152,10 @@ impl<'a, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Replication
         };
         let pipeline = self.pipeline.insert(pipeline);
         let payload = codec::encode_append(request).map_err(network_error)?;
-        let sent = pipeline.requests.send(RaftMessage { payload, ..RaftMessage::default() }).await;
+        let sent = pipeline
+            .requests
+            .send(RaftMessage { envelope: None, payload, patience_ms: self.link.round_trip().as_millis() as u32 })
+            .await;
         sent.map_err(|_| network_error(io::Error::from(io::ErrorKind::BrokenPipe)))?;
         pipeline.waiting.push_back(Instant::now());
         Ok(())

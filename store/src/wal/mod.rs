@@ -13,6 +13,7 @@
 //! A disk error during a write terminates the process (`disk::die`), so a write that failed, or may have failed, is
 //! never acknowledged.
 
+mod end_mark;
 mod entry;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
@@ -34,6 +35,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, oneshot};
 
+pub(crate) use end_mark::EndMark;
 pub(crate) use entry::{EntryId, LogEntry, SavedVote};
 
 use crate::disk::{Disk, DiskFile};
@@ -96,7 +98,17 @@ pub(crate) struct Extent {
 impl Wal {
     /// Recovers the log from `dir` and starts the writer.
     pub(crate) fn open(disk: Arc<dyn Disk>, dir: &Path, options: WalOptions) -> Result<Wal, StoreError> {
-        let recovered = recover::recover(&*disk, dir, options)?;
+        Wal::open_marked(disk, dir, options, EndMark::default())
+    }
+
+    /// Like `open`, but fails if the log ends before `mark`, and keeps the mark up to date.
+    pub(crate) fn open_marked(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        options: WalOptions,
+        mark: EndMark,
+    ) -> Result<Wal, StoreError> {
+        let recovered = recover::recover(&*disk, dir, options, mark.read().unwrap_or_default())?;
         let shared = Arc::new(Shared {
             dir: dir.to_owned(),
             view: Mutex::new(recovered.view),
@@ -106,7 +118,7 @@ impl Wal {
             out_of_space: Arc::default(),
         });
         let (queue, requests) = mpsc::channel(QUEUE_CAPACITY);
-        Writer::start(disk, shared.clone(), options, recovered.tail, requests)?;
+        Writer::start(disk, shared.clone(), options, recovered.tail, mark, requests)?;
         Ok(Wal { shared, queue })
     }
 
@@ -166,6 +178,12 @@ impl Wal {
     pub(crate) fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<LogEntry>> {
         let found = self.view().lookup(start, end, max_bytes);
         found.into_iter().map(|lookup| self.fetch(lookup)).collect()
+    }
+
+    /// Returns the ID of the entry at `index` that led to `later`, if the log still has both.
+    pub(crate) fn ancestor(&self, later: EntryId, index: u64) -> Option<EntryId> {
+        let view = self.view();
+        view.id_at(index).filter(|_| index <= later.index && view.id_at(later.index) == Some(later))
     }
 
     pub(crate) fn vote(&self) -> Option<SavedVote> {

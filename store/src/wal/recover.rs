@@ -3,12 +3,13 @@
 //! Every segment but the last must be entirely valid, because it was synced before the next one was started. In the
 //! last segment, the first invalid record is either where writing stopped or corruption. In the first case nothing from
 //! there on was acknowledged, so it is zeroed and writing resumes there. Corruption is proven by a later valid record
-//! (see `record.rs`). A corrupt log is not opened: serving without entries that this member has acknowledged could lose
-//! them for the whole cluster.
+//! (see `record.rs`) or by the end mark. A corrupt log is not opened: serving without entries that this member has
+//! acknowledged could lose them for the whole cluster.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::end_mark::LogEnd;
 use super::entry::{EntryId, LogEntry, SavedVote};
 use super::record::{self, Record, RecordKind};
 use super::view::{RecordLocation, View};
@@ -34,20 +35,26 @@ enum SegmentEnd {
     Open(usize),
 }
 
-/// Reads all segments.
-pub(super) fn recover(disk: &dyn Disk, dir: &Path, options: WalOptions) -> Result<Recovered, StoreError> {
+/// Reads all segments, which must reach `synced`.
+pub(super) fn recover(
+    disk: &dyn Disk,
+    dir: &Path,
+    options: WalOptions,
+    synced: LogEnd,
+) -> Result<Recovered, StoreError> {
     disk.create_dir(dir).map_err(io_error("create", dir))?;
     let numbers = segment::list(disk, dir).map_err(io_error("list", dir))?;
     let mut recovery = Recovered { view: View::new(options.cache_bytes), segments: BTreeMap::new(), tail: (1, None) };
     for (position, number) in numbers.iter().copied().enumerate() {
         let path = segment::path(dir, number);
-        let scan = SegmentScan { number, path: &path, is_last: position + 1 == numbers.len() };
+        let scan = SegmentScan { number, path: &path, is_last: position + 1 == numbers.len(), synced };
         if position > 0 && numbers[position - 1] + 1 != number {
             return Err(scan.corrupt(0, "the previous segment is missing"));
         }
         recovery.add(disk, &scan)?;
     }
     recovery.check_complete(dir)?;
+    disk.sync_dir(dir).map_err(io_error("sync", dir))?;
     Ok(recovery)
 }
 
@@ -56,6 +63,10 @@ impl Recovered {
         let file = disk.open(scan.path).map_err(io_error("open", scan.path))?;
         let contents = read_all(&*file).map_err(io_error("read", scan.path))?;
         let (segment_end, highest_index) = scan.replay(&contents, &mut self.view)?;
+        if scan.is_last {
+            scan.check_end(&segment_end)?;
+            sync_last_batch(&*file, scan.number, &contents).map_err(io_error("sync", scan.path))?;
+        }
         self.segments.insert(scan.number, Segment { file: file.clone(), highest_index });
         self.tail = (scan.number + 1, None);
         match segment_end {
@@ -92,6 +103,7 @@ struct SegmentScan<'a> {
     number: u64,
     path: &'a Path,
     is_last: bool,
+    synced: LogEnd,
 }
 
 impl SegmentScan<'_> {
@@ -125,6 +137,18 @@ impl SegmentScan<'_> {
             return Err(self.corrupt(offset, "an invalid record is followed by valid ones"));
         }
         Ok((SegmentEnd::Open(offset), highest_index))
+    }
+
+    fn check_end(&self, end: &SegmentEnd) -> Result<(), StoreError> {
+        let LogEnd { segment, offset } = self.synced;
+        let reason = match end {
+            _ if self.number < segment => format!("the segments after it, up to {segment:016x}, are missing"),
+            SegmentEnd::Open(end) if self.number == segment && (*end as u64) < offset => {
+                format!("it ends at offset {end}, but was synced up to {offset}")
+            }
+            _ => return Ok(()),
+        };
+        Err(StoreError::Corrupt { path: self.path.to_owned(), reason })
     }
 
     /// Checks the format version and the file size. The missing part of a truncated file may have been synced, and
@@ -170,6 +194,19 @@ fn read_all(file: &dyn DiskFile) -> std::io::Result<Vec<u8>> {
     let mut contents = vec![0; file.length()? as usize];
     file.read_at(0, &mut contents)?;
     Ok(contents)
+}
+
+/// Makes durable what the previous process may have left only in the page cache. It is written again, because the kernel
+/// takes pages for clean after a failed sync.
+fn sync_last_batch(file: &dyn DiskFile, segment: u64, contents: &[u8]) -> std::io::Result<()> {
+    let records =
+        std::iter::successors(record::read(segment, contents, 0), |found| record::read(segment, contents, found.end));
+    let Some(last) = records.last() else { return Ok(()) };
+    let batch = contents.get(last.durable as usize..last.end).unwrap_or_default();
+    if !batch.is_empty() {
+        file.write_at(last.durable.into(), batch)?;
+    }
+    file.sync()
 }
 
 /// Zeroes a torn tail, so that no part of it can later be mistaken for a record.

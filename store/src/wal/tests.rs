@@ -371,3 +371,19 @@ impl ExpectedLog {
         }
     }
 }
+
+/// The process was killed between a write and its sync. Its successor acknowledges what it finds.
+#[tokio::test]
+async fn tail_found_in_the_page_cache_survives_a_later_power_cut() {
+    use crate::disk::Disk;
+    let written = MemoryDisk::default();
+    let wal = open(&written).unwrap();
+    append_each(&wal, 1, 0..3).await;
+    let disk = written.after_power_cut(|| true);
+    append_each(&wal, 1, 3..4).await;
+    let path = first_segment(&disk);
+    disk.open(&path).unwrap().write_at(0, &read_file(&written, &path)).unwrap();
+    let reopened = open(&disk).unwrap();
+    assert_eq!(contents(&reopened), numbered(1, 0..4));
+    assert_eq!(contents(&open(&disk.after_power_cut(|| false)).unwrap()), numbered(1, 0..4));
+}

@@ -66,6 +66,10 @@ impl View {
         self.slots.back().map(|slot| slot.id).or(self.purged)
     }
 
+    pub(super) fn id_at(&self, index: u64) -> Option<EntryId> {
+        self.position(index).map(|at| self.slots[at].id).or(self.purged.filter(|purged| purged.index == index))
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }

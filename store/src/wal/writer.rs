@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 
+use super::end_mark::{EndMark, LogEnd};
 use super::entry::{EntryId, LogEntry, SavedVote};
 use super::record::{self, RecordKind};
 use super::segment_pool::SegmentPool;
@@ -56,6 +57,7 @@ pub(super) struct Writer {
     shared: Arc<Shared>,
     segment_pool: SegmentPool,
     tail: Tail,
+    mark: EndMark,
 }
 
 impl Writer {
@@ -65,6 +67,7 @@ impl Writer {
         shared: Arc<Shared>,
         options: WalOptions,
         (next, tail): (u64, Option<Tail>),
+        mark: EndMark,
         requests: mpsc::Receiver<Request>,
     ) -> Result<(), StoreError> {
         let dir = shared.dir.clone();
@@ -78,7 +81,9 @@ impl Writer {
                 open_new_segment(&segment_pool, &shared, next, 0).map_err(io_error("create a log segment in", &dir))?
             }
         };
-        let writer = Writer { disk, shared, segment_pool, tail };
+        let writer = Writer { disk, shared, segment_pool, tail, mark };
+        writer.mark_end();
+        writer.mark.sync();
         let workers = writer.disk.workers();
         workers.start("xebec-wal", writer.run(requests)).map_err(io_error("start the writer of", &dir))
     }
@@ -95,6 +100,7 @@ impl Writer {
 
     async fn close(mut self, batch: Batch, closed: oneshot::Sender<()>) {
         self.write(batch).await;
+        self.mark.sync();
         drop(self);
         if closed.send(()).is_err() {
             tracing::debug!("log closed after the caller stopped waiting");
@@ -121,6 +127,7 @@ impl Writer {
         self.simulate_sync_latency().await;
         self.tail.file.sync()?;
         self.tail.durable = self.tail.position;
+        self.mark_end();
         self.publish(&locations);
         if let Some(purged) = batch.purged() {
             self.retire_purged(purged);
@@ -167,7 +174,13 @@ impl Writer {
         self.tail.file.write_at(self.tail.position, &end)?;
         self.tail.file.sync()?;
         self.tail = open_new_segment(&self.segment_pool, &self.shared, self.tail.segment + 1, needed_bytes)?;
+        self.mark_end();
+        self.mark.sync();
         Ok(())
+    }
+
+    fn mark_end(&self) {
+        self.mark.write(LogEnd { segment: self.tail.segment, offset: self.tail.durable });
     }
 
     /// Retires the oldest segments that contain only entries whose purge is durable.

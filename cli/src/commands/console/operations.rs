@@ -6,10 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use xebec_proto::v1::{
-    ClusterStatusRequest, ClusterStatusResponse, Kind, ListCertificatesRequest, ListHistoryRequest, Representation,
-    Role, Target,
-};
+use xebec_proto::v1::{Kind, ListCertificatesRequest, ListHistoryRequest, Representation, Role, Target};
 
 use super::{search, usage};
 use crate::args::Span;
@@ -83,8 +80,9 @@ pub(super) async fn run(session: &Session, operation: Operation) -> Result<Value
             Ok(search::listable(&Kinds::fetch(session).await?).into_iter().map(kind_document).collect())
         }
         Operation::Cluster => {
-            let status = cluster_status(session).await?;
-            Ok(json!({"status": membership::document(&status), "alarms": membership::alarms(&status)}))
+            let (status, divergence) = membership::fetch(session).await?;
+            let alarms = membership::alarms(&status, divergence.as_ref());
+            Ok(json!({"status": membership::document(&status, divergence.as_ref()), "alarms": alarms}))
         }
         Operation::Certificates => {
             let listed = session.cluster().list_certificates(session.request(ListCertificatesRequest {})).await?;
@@ -142,13 +140,9 @@ fn kind_document(kind: &Kind) -> Value {
     })
 }
 
-async fn cluster_status(session: &Session) -> Result<ClusterStatusResponse> {
-    Ok(session.cluster().status(session.request(ClusterStatusRequest {})).await?.into_inner())
-}
-
 /// Names a master's advertised address, because the kubeconfig's may be a tunnel that the new worker cannot use.
 async fn join_command(session: &Session) -> Result<String> {
-    let status = cluster_status(session).await?;
+    let (status, _) = membership::fetch(session).await?;
     let leader = status.members.into_iter().find(|entry| entry.leader).and_then(|entry| entry.member);
     let server = format!("https://{}", leader.context("the cluster has no leader")?.api_address);
     let token =

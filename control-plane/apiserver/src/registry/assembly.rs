@@ -163,8 +163,12 @@ impl SharedComponents {
             policies,
             webhooks,
         });
-        let updater =
-            Arc::new(Updater { storage: storage.clone(), reservations: reservations.clone(), quotas: quotas.clone() });
+        let updater = Arc::new(Updater {
+            storage: storage.clone(),
+            reservations: reservations.clone(),
+            quotas: quotas.clone(),
+            contention: Default::default(),
+        });
         SharedComponents {
             store,
             cache,
@@ -188,6 +192,7 @@ impl SharedComponents {
         let component_statuses =
             Arc::new(ComponentStatuses { storage: self.storage.clone(), cache: self.cache.clone() });
         ObjectReader {
+            end_watches: Arc::default(),
             storage: self.storage.clone(),
             access: self.access.clone(),
             converter: self.converter.clone(),

@@ -16,13 +16,16 @@ use xebec_proto::v1::Role;
 use super::quota::{Quotas, Versions};
 use super::reservations::{self, Reservations};
 use super::storage::Storage;
+use super::storage::contention::{Attempts, Contention};
 use super::storage::txn::{CommitOutcome, WriteTxn};
 use crate::authn::credentials;
 use crate::cache::{Stored, keys};
 use crate::request::{RequestContext, Target};
 
-/// Maximum attempts per write. A write that conflicts this often competes with writers that never pause.
-pub(super) const MAX_ATTEMPTS: usize = 16;
+/// The error for a write that has conflicted until its deadline. A client that named no resourceVersion expects no 409.
+pub(super) fn contended() -> Status {
+    Status::timeout("timed out because of concurrent changes of the object; nothing was written")
+}
 
 /// What to do with an object.
 #[derive(Debug, PartialEq)]
@@ -57,6 +60,7 @@ pub(super) struct Updater {
     pub(super) storage: Arc<Storage>,
     pub(super) reservations: Arc<Reservations>,
     pub(super) quotas: Arc<Quotas>,
+    pub(super) contention: Contention,
 }
 
 impl Updater {
@@ -68,10 +72,16 @@ impl Updater {
         dry_run: bool,
         decide: &Decide<'_>,
     ) -> Result<UpdateOutcome, Status> {
-        for _ in 0..MAX_ATTEMPTS {
+        let key = keys::object(target.kind, target.namespace.as_deref(), &target.name);
+        let mut attempts = Attempts::until(cx.deadline);
+        while attempts.next_in_turn(&self.contention, &key).await {
+            let is_current = attempts.is_contended();
+            if is_current {
+                self.storage.read_barrier(cx.deadline).await?;
+            }
             let current = self.storage.cached(target);
             let decision = match &current {
-                Some(stored) => decide(stored.clone()).await.map(|action| (stored, action)),
+                Some(stored) => attempts.decide(decide(stored.clone())).await.map(|action| (stored, action)),
                 None => Err(Status::not_found(target.kind, &target.name)),
             };
             let attempt = match decision {
@@ -80,17 +90,18 @@ impl Updater {
             };
             let result = match attempt {
                 Attempt::Written(updated) => return Ok(updated),
-                Attempt::Conflict => None,
-                Attempt::Unwritten(result) => Some(result),
+                Attempt::Conflict => continue,
+                Attempt::Unwritten(result) if is_current => return result,
+                Attempt::Unwritten(result) => result,
             };
             self.storage.read_barrier(cx.deadline).await?;
             let seen = current.map(|stored| stored.revision);
             let same = self.storage.cached(target).map(|stored| stored.revision) == seen;
-            if let Some(result) = result.filter(|_| same) {
+            if same {
                 return result;
             }
         }
-        Err(Status::modified(target.kind, &target.name))
+        Err(contended())
     }
 
     async fn execute(

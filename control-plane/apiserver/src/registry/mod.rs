@@ -187,6 +187,11 @@ impl Registry {
         self.components.reader.watch(cx, scope, options).await
     }
 
+    /// Ends all open watches as if they had timed out, so that their clients resume them.
+    pub fn end_watches(&self) {
+        self.components.reader.end_watches.notify_waiters();
+    }
+
     /// Creates the object in `body`. The target's name may be empty if the body names the object.
     pub async fn create(
         &self,

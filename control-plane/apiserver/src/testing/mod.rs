@@ -71,6 +71,8 @@ impl MemoryStore {
 #[async_trait]
 impl Backend for MemoryStore {
     async fn txn(&self, txn: Txn, _deadline: Instant) -> Result<TxnOutcome, StoreError> {
+        // A long request lets others run, as on a real store.
+        tokio::task::coop::consume_budget().await;
         match self.apply(Body::Txn(txn)) {
             Outcome::Txn(outcome) => Ok(outcome),
             other => panic!("unexpected outcome of a transaction: {other:?}"),

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 use xebec_apiserver::registry::{Target, WriteOptions};
 use xebec_model::node::{EXTERNAL_IPS, WIREGUARD_KEYS};
 use xebec_model::value::list;
-use xebec_model::{Status, Subresource};
+use xebec_model::{Reason, Status, Subresource};
 use xebec_proto::v1::NodeStorage;
 
 use super::node::{HelloNode, ReportedNodeStatus};
@@ -110,7 +110,15 @@ async fn write_status(reporter: &Reporter, hello: &HelloNode, reported: &Reporte
     let Some(updated) = hello.with_status(&stored.to_value(), reported, &reporter.now()) else { return Ok(()) };
     let target = Target::new(kind("Node"), None, &reporter.node).subresource(Subresource::Status);
     let registry = &reporter.shared.registry;
-    registry.update(&reporter.context(), &target, updated, &WriteOptions::by(FIELD_MANAGER)).await.map(drop)
+    let written = registry.update(&reporter.context(), &target, updated, &WriteOptions::by(FIELD_MANAGER)).await;
+    // Of the conflicts, only a concurrent change passes by itself.
+    if let Err(status) = &written
+        && matches!(status.reason, Reason::Conflict | Reason::Forbidden | Reason::Invalid)
+        && status.message != Status::modified(target.kind, &target.name).message
+    {
+        reporter.shared.warnings.about_node(&reporter.node, "NodeStatusRejected", &status.message);
+    }
+    written.map(drop)
 }
 
 /// Removes the annotation of a previous agent's external IPs. They are no longer in the status, so any that others

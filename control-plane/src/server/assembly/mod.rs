@@ -51,6 +51,7 @@ use super::health::{Health, Task, Tasks};
 use super::health_endpoints::HealthEndpoints;
 use super::history::HistorySetup;
 use super::in_flight::InFlight;
+use super::isolation::IsolationMonitor;
 use super::leader::certificate_signer::CertificateSigner;
 use super::leader::certificate_warnings::CertificateWarnings;
 use super::leader::leader_objects::LeaderObjects;
@@ -68,6 +69,7 @@ use super::{cluster_id, snapshots};
 use crate::agent_sessions::{NodeHub, NodeHubConfig, NodeStreams};
 use crate::bootstrap::names::Names;
 use crate::cluster::certificates::Certificates;
+use crate::cluster::divergence;
 use crate::cluster::peers::MasterClient;
 use crate::cluster::quota::StoreQuota;
 use crate::controller_manager::RuntimeDeps;
@@ -170,7 +172,30 @@ impl Assembly<'_> {
         let observers = Observers { metrics: requests, audit };
         let authenticator = self.authenticator(tokens, &authorizer);
         let grpc = self.grpc(&authorizer, &registry, &hub, history, (certificates, snapshots, quota));
-        Ok((RequestHandler::new(grpc, rest, flow_control, observers, authenticator), serving))
+        let handler = RequestHandler::new(grpc, rest, flow_control, observers, authenticator);
+        Ok((self.monitor_isolation(handler, &registry, &hub, tasks, shutdown), serving))
+    }
+
+    fn monitor_isolation(
+        &self,
+        handler: RequestHandler,
+        registry: &Registry,
+        hub: &NodeHub,
+        tasks: &TaskTracker,
+        shutdown: &CancellationToken,
+    ) -> RequestHandler {
+        let monitor = IsolationMonitor {
+            store: self.store.clone(),
+            registry: registry.clone(),
+            warnings: hub.warnings().clone(),
+            name: self.file.name.clone(),
+            data_dir: self.config.data_dir.clone(),
+            reconnect: handler.reconnect.clone(),
+        };
+        tasks.spawn_boxed(shutdown.clone().run_until_cancelled_owned(monitor.run()));
+        let store = self.store.clone();
+        let name = self.file.name.clone();
+        handler.with_refusal(move || divergence::refusal(&store, &name))
     }
 
     fn history(
@@ -377,6 +402,10 @@ impl Assembly<'_> {
                 // A pod on the console's port would have its origin, and so its session tokens.
                 let links = self.links.clone();
                 move || super::view::raft_ports(&store.status()).into_iter().chain(links.port()).collect()
+            }),
+            api_address: Box::new({
+                let store = self.store.clone();
+                move || super::shared_address::stored_address(&store)
             }),
             addresses: MasterAddresses::new(self.file.service_cidrs().primary_family()),
             kubernetes_address,

@@ -9,6 +9,7 @@
 //! becomes the leader, when the masters or the CAs change, and periodically.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -18,6 +19,7 @@ use xebec_apiserver::authz::defaults::reconcile::reconciled;
 use xebec_apiserver::authz::rbac;
 use xebec_apiserver::flow_control::defaults as fairness;
 use xebec_apiserver::registry::{Registry, RequestContext, Target, WriteOptions};
+use xebec_controllers::API_ADDRESS_ANNOTATION;
 use xebec_kinds::Kind;
 use xebec_kinds::kinds::{self, ENDPOINT_SLICE, NAMESPACE};
 use xebec_model::networking::reserved_ports::RAFT_PORTS_ANNOTATION;
@@ -43,6 +45,7 @@ pub(in crate::server) struct LeaderObjects {
     /// The masters that must get no connections, once that is known.
     pub(in crate::server) unready: watch::Receiver<Option<Vec<String>>>,
     pub(in crate::server) raft_ports: Box<dyn Fn() -> BTreeSet<u16> + Send + Sync>,
+    pub(in crate::server) api_address: Box<dyn Fn() -> Option<IpAddr> + Send + Sync>,
     pub(in crate::server) addresses: MasterAddresses,
     pub(in crate::server) kubernetes_address: String,
     /// The cluster IP of the DNS Service.
@@ -152,7 +155,11 @@ impl LeaderObjects {
         self.create_or_update(endpoints).await?;
         let slices = backends.slices(self.addresses.family);
         for slice in &slices {
-            self.create_or_update(default_objects::with_raft_ports(slice.clone(), &(self.raft_ports)())).await?;
+            let mut slice = default_objects::with_raft_ports(slice.clone(), &(self.raft_ports)());
+            if let Some(address) = (self.api_address)() {
+                slice["metadata"]["annotations"][API_ADDRESS_ANNOTATION] = address.to_string().into();
+            }
+            self.create_or_update(slice).await?;
         }
         self.remove_other_slices(&slices).await
     }
@@ -206,8 +213,10 @@ impl LeaderObjects {
         };
         let current = current.to_value();
         let fields = ["endpoints", "subsets", "ports", "addressType", "data"];
-        let raft_ports = |object: &Value| object["metadata"]["annotations"][RAFT_PORTS_ANNOTATION].clone();
-        if fields.iter().all(|field| current[field] == object[field]) && raft_ports(&current) == raft_ports(&object) {
+        let reserved = |object: &Value| {
+            [RAFT_PORTS_ANNOTATION, API_ADDRESS_ANNOTATION].map(|name| object["metadata"]["annotations"][name].clone())
+        };
+        if fields.iter().all(|field| current[field] == object[field]) && reserved(&current) == reserved(&object) {
             return Ok(());
         }
         let (cx, options) = (RequestContext::internal(), WriteOptions::by(FIELD_MANAGER));
@@ -252,6 +261,7 @@ mod tests {
             masters: watch::Sender::new(Vec::new()).subscribe(),
             unready: watch::Sender::new(None).subscribe(),
             raft_ports: Box::new(|| [6444, 7444].into()),
+            api_address: Box::new(|| None),
             addresses: MasterAddresses::new(Family::V4),
             kubernetes_address: "10.43.0.1".into(),
             dns_address: "10.43.0.10".into(),

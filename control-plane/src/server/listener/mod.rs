@@ -10,7 +10,8 @@
 //! - after a minute if it is still anonymous: joining takes seconds, and the slots are meant for authenticated clients;
 //! - when its client certificate expires;
 //! - if no request arrives within 30 s of the handshake;
-//! - if too many of its requests are reset (`rapid_reset`).
+//! - if too many of its requests are reset (`rapid_reset`);
+//! - after its open requests, if this master is cut off from the others and the client is not a node.
 
 pub(super) mod connection_limits;
 pub(super) mod file_descriptors;
@@ -56,6 +57,8 @@ const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const ANONYMOUS_LIFETIME: Duration = Duration::from_secs(60);
 /// How long a connection gets to finish its responses at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// A newer connection is not asked to reconnect, so that short commands work on a master that is cut off.
+const MIN_AGE_TO_RECONNECT: Duration = Duration::from_secs(2);
 /// The delay after an accept error (usually no free file descriptors). Retrying immediately would spin.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -94,6 +97,13 @@ enum Target {
 }
 
 impl Target {
+    /// Completes when a client should try another master.
+    async fn reconnect_requested(self) {
+        let Target::Api(handler) = self else { return std::future::pending().await };
+        tokio::time::sleep(MIN_AGE_TO_RECONNECT).await;
+        handler.reconnect.notified().await;
+    }
+
     async fn respond(self, request: hyper::Request<Body>, runtime: Option<Handle>) -> hyper::Response<Body> {
         match (self, runtime) {
             (Target::Api(handler), Some(runtime)) => node_threads::respond((*handler).clone(), request, &runtime).await,
@@ -214,9 +224,11 @@ impl Connection {
             connection_user: connection_user.clone(),
             requests: requests.clone(),
         };
-        let should_close = lifetime.should_close(closing, shutdown);
+        let mut should_close = std::pin::pin!(lifetime.should_close(closing, shutdown));
+        let is_node = request_runtime.is_some();
+        let reconnect = self.target.clone().reconnect_requested();
         let target = self.target;
-        let builder = if request_runtime.is_some() { http_for_nodes() } else { http() };
+        let builder = if is_node { http_for_nodes() } else { http() };
         let service = service_fn(move |request: hyper::Request<Incoming>| {
             let pending = requests.start();
             let mut request = request.map(Body::new);
@@ -237,7 +249,14 @@ impl Connection {
         let mut serving = std::pin::pin!(serving);
         let ended = tokio::select! {
             ended = serving.as_mut() => ended,
-            () = should_close => {
+            () = reconnect, if !is_node => {
+                serving.as_mut().graceful_shutdown();
+                tokio::select! {
+                    ended = serving => ended,
+                    () = should_close => Ok(()),
+                }
+            }
+            () = should_close.as_mut() => {
                 serving.as_mut().graceful_shutdown();
                 tokio::time::timeout(DRAIN_TIMEOUT, serving).await.unwrap_or(Ok(()))
             }

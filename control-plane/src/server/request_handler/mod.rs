@@ -14,6 +14,7 @@ use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::http::{Extensions, HeaderValue, Method, Request, Response, StatusCode, header};
 use revocation::{ACCESS_ENDED, Ending};
+use tokio::sync::Notify;
 use tower::ServiceExt;
 use xebec_apiserver::audit::Auditor;
 use xebec_apiserver::authn::oidc::LOGIN_SETTINGS_PATH;
@@ -29,6 +30,7 @@ use super::slow_clients::SlowClientMonitor;
 
 /// The paths that unauthenticated clients may call, regardless of RBAC.
 const PUBLIC_PATHS: [&str; 5] = ["/healthz", "/livez", "/readyz", "/version", LOGIN_SETTINGS_PATH];
+const REPAIR_PATHS: [&str; 3] = ["/metrics", "/xebec.v1.Cluster/Status", "/xebec.v1.Cluster/Recover"];
 const JOIN_PATH: &str = "/xebec.v1.Bootstrap/Join";
 const FLOW_SCHEMA: header::HeaderName = header::HeaderName::from_static("x-kubernetes-pf-flowschema-uid");
 const PRIORITY_LEVEL: header::HeaderName = header::HeaderName::from_static("x-kubernetes-pf-prioritylevel-uid");
@@ -43,6 +45,10 @@ pub struct RequestHandler {
     flow_control: FlowControl,
     observers: Observers,
     authenticator: Arc<Authenticator>,
+    /// Returns why this master serves only the requests that an operator needs for a repair.
+    refusal: Arc<dyn Fn() -> Option<String> + Send + Sync>,
+    /// Notified when clients should open new connections.
+    pub(super) reconnect: Arc<Notify>,
 }
 
 /// The components that record every request.
@@ -122,7 +128,19 @@ impl RequestHandler {
         observers: Observers,
         authenticator: Arc<Authenticator>,
     ) -> Self {
-        Self { grpc, rest, flow_control, observers, authenticator }
+        Self {
+            grpc,
+            rest,
+            flow_control,
+            observers,
+            authenticator,
+            refusal: Arc::new(|| None),
+            reconnect: Arc::default(),
+        }
+    }
+
+    pub(super) fn with_refusal(self, refusal: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
+        Self { refusal: Arc::new(refusal), ..self }
     }
 
     /// Serves one request. The client certificate, if there is one, is in the request's extensions.
@@ -185,6 +203,11 @@ impl RequestHandler {
     /// After a revocation nothing more is read from the caller, and a stream ends. A short request that was received
     /// in full gets its response.
     async fn route(&self, mut request: Request<Body>, is_grpc: bool, class: RequestClass) -> Response<Body> {
+        if let Some(reason) = (self.refusal)()
+            && !PUBLIC_PATHS.iter().chain(&REPAIR_PATHS).any(|prefix| request.uri().path().starts_with(prefix))
+        {
+            return error_response(is_grpc, &Status::service_unavailable(reason));
+        }
         let router = if is_grpc { &self.grpc } else { &self.rest };
         let access = request.extensions().get::<RevocableAccess>().cloned();
         if let Some(access) = &access {

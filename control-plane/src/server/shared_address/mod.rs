@@ -5,6 +5,7 @@
 //! also keeps a file with the last values, which carries them through a recovery or a restore in place.
 
 pub(super) mod holder;
+mod owners;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -23,9 +24,10 @@ use xebec_proto::log_retry;
 use xebec_proto::retries::FailureStreak;
 use xebec_store::{Store, StoreError};
 
+use self::holder::AddressHolder;
 use super::config::StartOptions;
 use super::error::ServerError;
-use super::master_file::MasterFile;
+use super::master_file::{MasterFile, Phase};
 use crate::pki::directory::SharedNames;
 use crate::pki::{OwnCertificates, files};
 
@@ -49,7 +51,11 @@ impl SharedAddress {
         let saved = files::read(&data_dir.join(FILE)).ok().and_then(|text| serde_json::from_str::<Self>(&text).ok());
         let saved =
             saved.filter(|saved| saved.cluster_id == file.cluster_id || file.supersedes.contains(&saved.cluster_id));
-        Self { cluster_id: file.cluster_id.clone(), ..saved.unwrap_or_default() }.with_flags(options)
+        let saved = Self { cluster_id: file.cluster_id.clone(), ..saved.unwrap_or_default() };
+        // Only a first master has checked by now that a new address is free.
+        let is_unchecked = file.phase != Phase::Founding && options.api_address.flatten().is_some();
+        let flagged = saved.clone().with_flags(options);
+        if is_unchecked { Self { address: saved.address, ..flagged } } else { flagged }
     }
 
     pub(super) fn with_flags(self, options: &StartOptions) -> Self {
@@ -75,9 +81,15 @@ impl SharedAddress {
     }
 }
 
+/// Returns the virtual address of this cluster, or of the one that it is a copy of.
+pub(super) fn stored_address(store: &Store) -> Option<IpAddr> {
+    serde_json::from_slice::<SharedAddress>(&store.state().get(RECORD_KEY.as_bytes())?.value).ok()?.address
+}
+
 /// Writes this master's flags to the record, and then follows it.
 pub(super) struct SharedAddressSync {
     store: Store,
+    holder: AddressHolder,
     certificates: Arc<OwnCertificates>,
     path: PathBuf,
     port: u16,
@@ -90,14 +102,15 @@ pub(super) struct SharedAddressSync {
 
 impl SharedAddressSync {
     pub(super) fn new(
-        store: &Store,
+        holder: &AddressHolder,
         certificates: &Arc<OwnCertificates>,
         data_dir: &Path,
         file: &MasterFile,
         options: &StartOptions,
     ) -> Self {
         Self {
-            store: store.clone(),
+            store: holder.store.clone(),
+            holder: holder.clone(),
             certificates: certificates.clone(),
             path: data_dir.join(FILE),
             port: file.listen.port(),
@@ -133,7 +146,32 @@ impl SharedAddressSync {
         (record.filter(|record| record.cluster_id == self.current.borrow().cluster_id), found.mod_revision)
     }
 
+    /// A flag must not take an address from its owner, or replace the cluster's with one that is left over from before
+    /// a move.
+    async fn drop_unusable_address(&mut self) -> Result<(), StoreError> {
+        let Some(address) = self.flags.as_ref().and_then(|flags| flags.api_address?) else { return Ok(()) };
+        if self.is_in_force(address).await? {
+            return Ok(());
+        }
+        let Err(cause) = self.holder.check_new(address).await else { return Ok(()) };
+        // Another master may have set the same address meanwhile.
+        if !self.is_in_force(address).await?
+            && let Some(flags) = &mut self.flags
+        {
+            flags.api_address = None;
+            let message = format!("master {} ignores its --api-address {address}: {cause}", self.holder.name);
+            self.holder.warnings.about_masters("APIAddressFailed", &message);
+        }
+        Ok(())
+    }
+
+    async fn is_in_force(&self, address: IpAddr) -> Result<bool, StoreError> {
+        self.store.read_barrier(Instant::now() + STORE_TIMEOUT).await?;
+        Ok(self.read().0.map_or(self.current.borrow().address, |record| record.address) == Some(address))
+    }
+
     async fn publish(&mut self) -> Result<(), StoreError> {
+        self.drop_unusable_address().await?;
         let deadline = Instant::now() + STORE_TIMEOUT;
         while let Some(flags) = &self.flags {
             self.store.read_barrier(deadline).await?;

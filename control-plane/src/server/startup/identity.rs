@@ -137,7 +137,10 @@ fn create_cluster(config: &ServerConfig, options: &StartOptions) -> Result<Maste
 async fn join_cluster(config: &ServerConfig, to: &Join) -> Result<MasterIdentity, ServerError> {
     check(config)?;
     let listeners = Listeners::open(listen_addresses(config))?;
-    let joined = join_with_retries(config, to).await?;
+    let joined = tokio::select! {
+        joined = join_with_retries(config, to) => joined?,
+        never = turn_away(&listeners.api) => match never {},
+    };
     let pki = Pki::adopt(&config.data_dir, &joined, Timestamp::now())?;
     let response = &joined.response;
     let [cluster_cidr, service_cidr] = networks::parse_join_response(
@@ -159,6 +162,15 @@ async fn join_cluster(config: &ServerConfig, to: &Join) -> Result<MasterIdentity
     let names = names(config, &file);
     file.save(&config.data_dir)?;
     listeners.identity(file, pki, names)
+}
+
+/// Closes connections at once while there is no certificate, so that their clients try another master.
+async fn turn_away(listener: &TcpListener) -> std::convert::Infallible {
+    loop {
+        if listener.accept().await.is_err() {
+            tokio::time::sleep(JOIN_RETRY_DELAY).await;
+        }
+    }
 }
 
 async fn join_with_retries(config: &ServerConfig, to: &Join) -> Result<JoinCredentials, ServerError> {

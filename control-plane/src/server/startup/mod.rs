@@ -1,6 +1,7 @@
 //! The steps of a master's startup: its identity, the cluster's networks, and its Raft membership, including the check
 //! that it still belongs to the cluster.
 
+mod existing_cluster;
 pub(super) mod identity;
 pub(super) mod ipv6;
 pub(super) mod membership;

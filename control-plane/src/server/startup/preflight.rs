@@ -1,20 +1,14 @@
-//! Refuses a start that would harm a running cluster, before anything is written or bound.
+//! Refuses a start that would harm a running cluster, before anything is written.
 
 use std::net::IpAddr;
-use std::time::Duration;
-
-use xebec_proto::dial::dial;
-use xebec_proto::tls::client_config;
 
 use super::identity::listen_addresses;
-use super::{membership_check, saved_settings};
+use super::{existing_cluster, membership_check, saved_settings};
 use crate::cluster::peers::MasterClient;
 use crate::pki::{Pki, tls};
 use crate::server::config::{ServerConfig, StartOptions};
 use crate::server::master_file::{MasterFile, Phase};
 use crate::server::shared_address::{SharedAddress, holder};
-
-const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a master must not start.
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +22,11 @@ pub enum PreflightError {
          directory and join with a token"
     )]
     Copy { name: String, address: String },
-    #[error("a cluster already runs at {url}; to join it, replace --cluster-init with --server and a server token")]
+    #[error(
+        "a cluster already runs at {url}; to join it, remove this master's old membership there (`xebec cluster \
+         remove-member`), and replace --cluster-init with --server and a server token. To create a second cluster, add \
+         --force-cluster-init"
+    )]
     ClusterExists { url: String },
 }
 
@@ -50,13 +48,16 @@ pub async fn preflight(config: &ServerConfig, options: &StartOptions) -> Result<
             .await
             .map_err(|cause| PreflightError::ApiAddress { address, cause })?;
     }
-    if saved.is_none()
-        && config.cluster_init
-        && let Some(url) = running_cluster(listen.port(), options).await
+    if saved.is_some() || !config.cluster_init || config.join.is_some() {
+        return Ok(());
+    }
+    if !options.force_cluster_init
+        && let Some(url) = existing_cluster::find(config, options).await
     {
         return Err(PreflightError::ClusterExists { url });
     }
-    Ok(())
+    let Some(address) = options.api_address.flatten() else { return Ok(()) };
+    holder::check_unanswered(address, listen).await.map_err(|cause| PreflightError::ApiAddress { address, cause })
 }
 
 async fn check_not_a_copy(config: &ServerConfig, saved: &MasterFile, file: &MasterFile) -> Result<(), PreflightError> {
@@ -72,17 +73,4 @@ async fn check_not_a_copy(config: &ServerConfig, saved: &MasterFile, file: &Mast
         return Err(PreflightError::Copy { name: saved.name.clone(), address });
     }
     Ok(())
-}
-
-/// Returns the URL of a cluster that a new one would compete with, as when a first master is reinstalled.
-async fn running_cluster(port: u16, options: &StartOptions) -> Option<String> {
-    let endpoints = SharedAddress::default().with_flags(options).endpoints(port);
-    if let Some(address) = options.api_address.flatten() {
-        let connected = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::TcpStream::connect((address, port))).await;
-        return connected.ok()?.ok().and(endpoints.last()).map(|endpoint| endpoint.url());
-    }
-    // A load balancer accepts connections even without masters, so only the CA proves anything.
-    let tls = client_config(options.init_token.as_ref()?.serving_ca().ok()?.pem().as_bytes(), None).ok()?;
-    let endpoint = endpoints.first()?;
-    dial(endpoint, tls, DIAL_TIMEOUT).await.ok().map(|_| endpoint.url())
 }

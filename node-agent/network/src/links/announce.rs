@@ -142,7 +142,7 @@ pub(crate) fn announce_once(device: &Device, address: IpAddr) -> io::Result<()> 
     }
 }
 
-fn send(device: &str, frames: &[Vec<u8>]) -> io::Result<()> {
+pub(super) fn send(device: &str, frames: &[Vec<u8>]) -> io::Result<()> {
     let mut devices = getifaddrs()?.filter(|interface| interface.interface_name == device);
     let to: Option<LinkAddr> = devices.find_map(|interface| interface.address?.as_link_addr().copied());
     let to = to.ok_or(io::ErrorKind::NotFound)?;

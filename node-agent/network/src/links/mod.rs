@@ -7,6 +7,7 @@ pub(crate) mod announce;
 pub(crate) mod encryption;
 pub(crate) mod overlay;
 pub(crate) mod pod_devices;
+pub(crate) mod probe;
 pub(crate) mod veth;
 
 use std::collections::BTreeSet;

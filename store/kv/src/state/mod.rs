@@ -175,6 +175,12 @@ impl State {
         hash::of_state(self)
     }
 
+    /// Returns a hash of the revision and of all versions of all keys, in constant time. It is the same in every
+    /// release, because snapshots are verified with its parts.
+    pub fn content_hash(&self) -> u64 {
+        crate::digest::fold(&[self.revision, self.digest])
+    }
+
     /// Rejects compacted and future revisions.
     pub(crate) fn check_readable(&self, requested: Revision) -> Result<(), RevisionError> {
         if requested < self.compact_revision {

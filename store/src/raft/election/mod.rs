@@ -3,12 +3,13 @@
 //! openraft's own ticker is disabled (`enable_tick`), because its timeouts are fixed at startup and it wakes eighty
 //! times a second. One task replaces it. On the leader it triggers heartbeats; on a voter it waits for the election
 //! timeout (`timer.rs`) and starts a pre-vote. Members whose own timeout has not expired reject the pre-vote
-//! (`peer_service.rs`), so a leader is replaced only when a majority has timed out, each by its own measurement.
+//! (`votes.rs`), so a leader is replaced only when a majority has timed out, each by its own measurement.
 //!
 //! Every follower response carries that follower's election timeout. The shortest one is the leader's lease: how long
 //! it may consider itself leader without a response.
 
 mod timer;
+pub(crate) mod votes;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -72,6 +73,11 @@ impl Elections {
         self.timer().on_leader_message(leader_id(vote), Instant::now());
     }
 
+    /// Records how long a heartbeat took. Entries in between hide that from a follower.
+    pub(crate) fn on_round_trip(&self, took: Duration) {
+        self.timer().on_round_trip(took, Instant::now());
+    }
+
     /// Records that this member has granted a vote.
     pub(crate) fn voted(&self) {
         self.timer().vote(Instant::now());
@@ -90,6 +96,12 @@ impl Elections {
     /// Returns the current election timeout. Operations that wait for an election use multiples of it.
     pub(crate) fn timeout(&self) -> Duration {
         self.timer().timeout(Instant::now())
+    }
+
+    /// Like `timeout`, but no shorter than what a follower has reported, which may be far away.
+    pub(crate) fn timeout_of(&self, follower: u64) -> Duration {
+        let reported = self.follower_timeouts.lock().unwrap_or_else(PoisonError::into_inner).get(&follower).copied();
+        self.timeout().max(reported.unwrap_or_default())
     }
 
     /// Records a follower's reported election timeout. Zero means that its release does not report one.
@@ -122,6 +134,7 @@ impl Elections {
 
 /// Runs until openraft stops.
 pub(crate) async fn run(node: Arc<RaftNode>) {
+    node.agreement.wait_until_asked(None).await;
     let elections = &node.elections;
     let (mut step, mut campaign) = (Duration::ZERO, None);
     loop {
@@ -133,7 +146,7 @@ pub(crate) async fn run(node: Arc<RaftNode>) {
         let (action, next) = decide(role, &mut elections.timer(), step, random_id());
         let done = match action {
             Some(TickAction::Heartbeat) => node.raft.trigger().heartbeat().await,
-            Some(TickAction::Elect { pre_vote }) => node.raft.trigger().elect(pre_vote).await,
+            Some(TickAction::Elect { pre_vote }) => votes::campaign(&node, pre_vote).await,
             None => Ok(()),
         };
         if done.is_err() {

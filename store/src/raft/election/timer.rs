@@ -91,6 +91,11 @@ impl ElectionTimer {
         }
     }
 
+    /// A round trip counts as a gap.
+    pub(crate) fn on_round_trip(&mut self, took: Duration, now: Instant) {
+        self.gaps.record(now, took.min(self.timeout(now)));
+    }
+
     /// Resets the timer because a leader exists: this member, or one that sent a message.
     pub(crate) fn reset_for_leader(&mut self, now: Instant) {
         self.restart(now);

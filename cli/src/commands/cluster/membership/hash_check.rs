@@ -13,12 +13,18 @@ use crate::print::{self, Table};
 pub(super) async fn run(connection: &Connection, arguments: &StatusArguments) -> Result<()> {
     let session = Session::open(connection).await?;
     let report = session.cluster().hash_check(session.request(HashCheckRequest {})).await?.into_inner();
+    // A master that was shut out no longer computes hashes. The user may lack the right to read the status.
+    let divergence = super::fetch(&session).await.ok().and_then(|(_, divergence)| divergence).unwrap_or_default();
+    let shut_out = &divergence.masters;
     if wants_document(arguments.output) {
-        print::out(&print::document(&document(&report), arguments.output)?)?;
+        print::out(&print::document(&document(&report, shut_out), arguments.output)?)?;
     } else {
-        print::out(&text(&report))?;
+        print::out(&text(&report, shut_out))?;
     }
-    let differing = names(&report, "differs");
+    if !shut_out.is_empty() {
+        bail!("{}", divergence.message);
+    }
+    let differing = names(&report, shut_out, "differs");
     if !differing.is_empty() {
         bail!(
             "the state of {differing} differs from the majority of masters: remove it from the cluster, empty \
@@ -28,41 +34,42 @@ pub(super) async fn run(connection: &Connection, arguments: &StatusArguments) ->
     Ok(())
 }
 
-fn text(report: &HashCheckResponse) -> String {
+fn text(report: &HashCheckResponse, shut_out: &[String]) -> String {
     let mut table = Table::new(&["NAME", "HASH", "STATE"]);
     for member in &report.members {
         let hash = member.hash.map_or_else(|| "-".to_owned(), |hash| format!("{hash:016x}"));
-        table.push(vec![member.name.clone(), hash, member_state(report, member).to_owned()]);
+        table.push(vec![member.name.clone(), hash, member_state(report, shut_out, member).to_owned()]);
     }
     format!("Revision:  {}\n\n{}", report.revision, table.render_with_header())
 }
 
-fn member_state(report: &HashCheckResponse, member: &MemberHash) -> &'static str {
+fn member_state(report: &HashCheckResponse, shut_out: &[String], member: &MemberHash) -> &'static str {
     match member.hash {
+        _ if shut_out.contains(&member.name) => "differs",
         Some(hash) if hash == report.hash => "equal",
         Some(_) => "differs",
         None => "no answer",
     }
 }
 
-fn names(report: &HashCheckResponse, wanted: &str) -> String {
-    let found = report.members.iter().filter(|member| member_state(report, member) == wanted);
+fn names(report: &HashCheckResponse, shut_out: &[String], wanted: &str) -> String {
+    let found = report.members.iter().filter(|member| member_state(report, shut_out, member) == wanted);
     found.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-fn document(report: &HashCheckResponse) -> Value {
+fn document(report: &HashCheckResponse, shut_out: &[String]) -> Value {
     let member = |member: &MemberHash| {
         json!({
             "id": member.id,
             "name": member.name,
             "hash": member.hash.map(|hash| format!("{hash:016x}")),
-            "state": member_state(report, member),
+            "state": member_state(report, shut_out, member),
         })
     };
     json!({
         "revision": report.revision,
         "hash": format!("{:016x}", report.hash),
-        "equal": names(report, "differs").is_empty(),
+        "equal": names(report, shut_out, "differs").is_empty(),
         "members": report.members.iter().map(member).collect::<Vec<_>>(),
     })
 }
@@ -86,8 +93,9 @@ mod tests {
             m2     0000000000000abd   differs
             m3     -                  no answer
         "#]]
-        .assert_eq(&text(&report));
-        assert_eq!(names(&report, "differs"), "m2");
-        assert_eq!(document(&report)["equal"], false);
+        .assert_eq(&text(&report, &[]));
+        assert_eq!(names(&report, &[], "differs"), "m2");
+        assert_eq!(names(&report, &["m3".to_owned()], "differs"), "m2, m3");
+        assert_eq!(document(&report, &[])["equal"], false);
     }
 }

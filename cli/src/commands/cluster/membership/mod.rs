@@ -10,8 +10,8 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use xebec_control_plane::server::RecoveredCluster;
 use xebec_proto::v1::{
-    ClusterStatusRequest, ClusterStatusResponse, ManifestFault, MemberStatus, RemoveMemberRequest, SnapshotStanding,
-    TransferLeaderRequest,
+    ClusterStatusRequest, ClusterStatusResponse, Divergence, ManifestFault, MemberStatus, RemoveMemberRequest,
+    SnapshotStanding, TransferLeaderRequest,
 };
 
 use super::certificate::{date, rotation_notice, stage_name};
@@ -25,7 +25,9 @@ const NO_SPACE_ALARM: &str = "ALARM:     the disk of the responding master is ne
 pub(crate) async fn run(connection: &Connection, command: ClusterCommand) -> Result<()> {
     match command {
         ClusterCommand::Status(arguments) => status(connection, &arguments).await,
-        ClusterCommand::Members(arguments) => show(&Session::open(connection).await?, &arguments, members).await,
+        ClusterCommand::Members(arguments) => {
+            show(&Session::open(connection).await?, &arguments, |status, _| members(status)).await
+        }
         ClusterCommand::HashCheck(arguments) => hash_check::run(connection, &arguments).await,
         ClusterCommand::TransferLeader { to } => transfer_leader(connection, to).await,
         ClusterCommand::RemoveMember { member } => remove_member(connection, member).await,
@@ -47,14 +49,19 @@ async fn status(connection: &Connection, arguments: &StatusArguments) -> Result<
 async fn show(
     session: &Session,
     arguments: &StatusArguments,
-    text: fn(&ClusterStatusResponse) -> String,
+    text: fn(&ClusterStatusResponse, Option<&Divergence>) -> String,
 ) -> Result<()> {
-    let mut status = session.cluster().status(session.request(ClusterStatusRequest {})).await?.into_inner();
+    let (mut status, divergence) = fetch(session).await?;
     status.members.sort_by_cached_key(name);
     if wants_document(arguments.output) {
-        return print::out(&print::document(&document(&status), arguments.output)?);
+        return print::out(&print::document(&document(&status, divergence.as_ref()), arguments.output)?);
     }
-    print::out(&text(&status))
+    print::out(&text(&status, divergence.as_ref()))
+}
+
+pub(in crate::commands) async fn fetch(session: &Session) -> Result<(ClusterStatusResponse, Option<Divergence>)> {
+    let (metadata, status, _) = session.cluster().status(session.request(ClusterStatusRequest {})).await?.into_parts();
+    Ok((status, Divergence::read_from(&metadata)))
 }
 
 async fn transfer_leader(connection: &Connection, to: String) -> Result<()> {
@@ -87,7 +94,7 @@ pub(super) fn next_steps_text(recovered: &RecoveredCluster) -> String {
     )
 }
 
-fn overview(status: &ClusterStatusResponse) -> String {
+fn overview(status: &ClusterStatusResponse, divergence: Option<&Divergence>) -> String {
     let mut head = format!(
         "Cluster:   {}\nLeader:    {}\nTerm:      {}\nRevision:  {}\nAnswered:  {} (xebec {})\n",
         status.cluster_id,
@@ -102,8 +109,10 @@ fn overview(status: &ClusterStatusResponse) -> String {
     {
         head += &format!("Snapshot:  {} on {}\n", newest.saved, newest.master);
     }
-    head += &node_heartbeats::text(&status.heard_nodes);
-    for alarm in alarms(status) {
+    let mut heard = status.heard_nodes.clone();
+    heard.retain(|counts| divergence.is_none_or(|found| !found.masters.contains(&counts.master)));
+    head += &node_heartbeats::text(&heard);
+    for alarm in alarms(status, divergence) {
         head += &format!("\n{alarm}\n");
     }
     head += "\n";
@@ -111,19 +120,24 @@ fn overview(status: &ClusterStatusResponse) -> String {
     for member in &status.members {
         let matched = if member.matched_index == 0 { "-".to_owned() } else { member.matched_index.to_string() };
         let lag = if member.matched_index == 0 { "-".to_owned() } else { member.lag.to_string() };
-        table.push(vec![name(member), role(member).to_owned(), state(member).to_owned(), matched, lag]);
+        let is_diverged = divergence.is_some_and(|found| found.masters.contains(&name(member)));
+        let state = if is_diverged { "diverged" } else { state(member) };
+        table.push(vec![name(member), role(member).to_owned(), state.to_owned(), matched, lag]);
     }
     format!("{}{}{}", print::escape(&head), table.render_with_header(), manifests(status))
 }
 
 /// Returns what needs the operator's attention. Each entry starts with `ALARM:`, `WARNING:` or `NOTE:`.
-pub(in crate::commands) fn alarms(status: &ClusterStatusResponse) -> Vec<String> {
+pub(in crate::commands) fn alarms(status: &ClusterStatusResponse, divergence: Option<&Divergence>) -> Vec<String> {
     let failures = status.snapshots.iter().filter(|snapshot| !snapshot.failure.is_empty());
     let failures =
         failures.map(|snapshot| format!("ALARM:     snapshots fail on {}: {}", snapshot.master, snapshot.failure));
     let no_space = status.no_space.then(|| NO_SPACE_ALARM.to_owned());
     let rotation = rotation_notice(status.authority_stage()).map(|note| format!("NOTE:      {note}"));
-    let of_store = leader_alarm(status).into_iter().chain(no_space).chain(quota(status));
+    let diverged = divergence.map(|found| format!("ALARM:     {}", found.message));
+    let is_shut_out = divergence.is_some_and(|found| found.masters.contains(&status.answered_by));
+    let of_store =
+        diverged.into_iter().chain(leader_alarm(status).filter(|_| !is_shut_out)).chain(no_space).chain(quota(status));
     of_store.chain(failures).chain(expiry(status)).chain(rotation).collect()
 }
 
@@ -210,12 +224,13 @@ fn state(member: &MemberStatus) -> &'static str {
     if member.reachable { "reachable" } else { "unreachable" }
 }
 
-pub(in crate::commands) fn document(status: &ClusterStatusResponse) -> Value {
+pub(in crate::commands) fn document(status: &ClusterStatusResponse, divergence: Option<&Divergence>) -> Value {
     json!({
         "clusterId": status.cluster_id,
         "answeredBy": status.answered_by,
         "leaderId": status.leader_id,
         "quorumLost": lost_quorum(status).is_some(),
+        "divergence": divergence.map(|found| json!({"masters": found.masters, "message": found.message})),
         "term": status.term,
         "revision": status.revision,
         "lastLogIndex": status.last_log_index,
@@ -289,7 +304,7 @@ mod tests {
         let overview_for = |used_bytes, warning: &str| {
             let usage =
                 xebec_proto::v1::StoreUsage { used_bytes, quota_bytes: 10, enforced: true, warning: warning.into() };
-            overview(&ClusterStatusResponse { store_usage: Some(usage), ..ClusterStatusResponse::default() })
+            overview(&ClusterStatusResponse { store_usage: Some(usage), ..ClusterStatusResponse::default() }, None)
         };
         assert!(overview_for(9, "nearly full").contains("\nWARNING:   nearly full (9 B in use)\n"));
         assert!(overview_for(10, "full").contains("\nALARM:     full (10 B in use)\n"));
@@ -331,7 +346,7 @@ mod tests {
             NAME   ROLE     STATE       MATCHED   LAG
             m1     leader   reachable   9         0
         "#]]
-        .assert_eq(&overview(&status));
+        .assert_eq(&overview(&status, None));
     }
 
     #[test]
@@ -367,7 +382,7 @@ mod tests {
             m2       shop/web.yaml   Service web: it is refused
             m2       shop/web.yaml   Service db: it too
         "#]]
-        .assert_eq(&overview(&status));
+        .assert_eq(&overview(&status, None));
     }
 
     #[test]
@@ -380,16 +395,16 @@ mod tests {
         };
         let single =
             "WARNING:   the certificate n1/node is valid until 2001-09-09T01:46:40Z; see `xebec certificate list`\n";
-        assert!(overview(&status(1)).contains(single), "{}", overview(&status(1)));
-        assert!(overview(&status(3)).contains(":40Z, and 2 more expire within 30 days or have expired; see"));
-        assert!(!overview(&ClusterStatusResponse::default()).contains("WARNING"));
+        assert!(overview(&status(1), None).contains(single), "{}", overview(&status(1), None));
+        assert!(overview(&status(3), None).contains(":40Z, and 2 more expire within 30 days or have expired; see"));
+        assert!(!overview(&ClusterStatusResponse::default(), None).contains("WARNING"));
     }
 
     #[test]
     fn ca_rotation_stage_produces_a_note() {
         let status = ClusterStatusResponse { authority_stage: AuthorityStage::Renew.into(), ..Default::default() };
-        assert!(overview(&status).contains("\nNOTE:      a CA rotation is in progress, stage 2 of 3"));
-        assert_eq!(document(&status)["authorityStage"], "renew");
-        assert!(!overview(&ClusterStatusResponse::default()).contains("NOTE"));
+        assert!(overview(&status, None).contains("\nNOTE:      a CA rotation is in progress, stage 2 of 3"));
+        assert_eq!(document(&status, None)["authorityStage"], "renew");
+        assert!(!overview(&ClusterStatusResponse::default(), None).contains("NOTE"));
     }
 }

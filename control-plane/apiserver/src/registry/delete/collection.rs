@@ -1,4 +1,4 @@
-//! DELETE of a collection: lists it page by page and deletes each object.
+//! DELETE of a collection: walks through one state of the cache and deletes each object.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use xebec_model::{Reason, Status};
@@ -7,8 +7,6 @@ use super::Deleter;
 use crate::cache::{DeleteOutcome, Stored};
 use crate::request::{DeleteOptions, ListOptions, RequestContext, Scope, Target};
 
-/// Objects per page.
-const PAGE_SIZE: usize = 500;
 /// Concurrent deletes, which the store batches into one log write.
 const CONCURRENT_DELETES: usize = 8;
 /// Maximum total size of the deleted objects that are returned in the response.
@@ -53,20 +51,15 @@ impl Deleter {
     ) -> Result<DeletedCollection, Status> {
         self.access.authorize_scope(cx, "deletecollection", scope, &list.fields)?;
         let cx = &self.dynamic_admission.extend_deadline_for_webhooks(cx, scope.kind);
-        let mut page = ListOptions { limit: PAGE_SIZE, ..list.clone() };
+        // Pages would expire, because the deletes fill the history and cause compactions.
+        let listing = self.reader.list_authorized(cx, scope, &ListOptions { limit: 0, ..list.clone() }).await?;
+        let items =
+            stream::unfold(listing.items, |mut items| async move { Some((items.next().await?, items)) }).boxed();
+        let mut deletes =
+            items.map(|stored| self.delete_listed(cx, scope, stored, options)).buffered(CONCURRENT_DELETES);
         let mut tally = Tally { count: 0, objects: Some(Vec::new()), bytes: 0 };
-        loop {
-            let listing = self.reader.list_authorized(cx, scope, &page).await?;
-            let deletes = stream::iter(listing.items.collect().await)
-                .map(|stored| self.delete_listed(cx, scope, stored, options));
-            let mut deletes = deletes.buffered(CONCURRENT_DELETES);
-            while let Some(deleted) = deletes.try_next().await? {
-                deleted.iter().for_each(|deleted| tally.add(deleted.stored()));
-            }
-            match listing.continue_token {
-                Some(token) => page.continue_token = Some(token),
-                None => break,
-            }
+        while let Some(deleted) = deletes.try_next().await? {
+            deleted.iter().for_each(|deleted| tally.add(deleted.stored()));
         }
         let Tally { count, objects, .. } = tally;
         let Some(objects) = objects else { return Ok(DeletedCollection { count, shown: None }) };

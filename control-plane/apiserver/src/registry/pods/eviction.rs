@@ -16,8 +16,9 @@ use crate::registry::access::Access;
 use crate::registry::admission::dynamic::DynamicAdmission;
 use crate::registry::decode;
 use crate::registry::delete::{DeleteAdmission, Deleter};
-use crate::registry::guaranteed_update::{Decide, MAX_ATTEMPTS, UpdateAction, Updater};
+use crate::registry::guaranteed_update::{Decide, UpdateAction, Updater};
 use crate::registry::storage::Storage;
+use crate::registry::storage::contention::Attempts;
 use crate::request::{DeleteOptions, Preconditions, RequestContext, Target, WriteOptions};
 
 pub(crate) struct Evictor {
@@ -50,7 +51,8 @@ impl Evictor {
         delete.dry_run |= options.dry_run;
         let pod = Target { subresource: None, ..target.clone() };
         let uid = value::text(&body, "/metadata/uid").unwrap_or_default();
-        for _ in 0..MAX_ATTEMPTS {
+        let mut attempts = Attempts::until(cx.deadline);
+        while attempts.next().await {
             let stored = self.find_pod(cx, &pod, uid, &delete.preconditions).await?;
             // The budget check does not cover another pod that takes this name meanwhile.
             delete.preconditions.uid = Some(stored.object.meta().uid.clone());

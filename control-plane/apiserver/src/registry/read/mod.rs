@@ -29,4 +29,6 @@ pub(super) struct ObjectReader {
     pub(super) store: Arc<dyn Backend>,
     pub(super) cache: Arc<Cache>,
     pub(super) environment: Arc<dyn Environment>,
+    /// Ends the watches that are open.
+    pub(super) end_watches: Arc<tokio::sync::Notify>,
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use tokio::sync::futures::OwnedNotified;
 use tokio::time::{Instant, Sleep, sleep_until};
 use xebec_model::Status;
 
@@ -93,7 +94,8 @@ impl ObjectReader {
 
     fn timers(&self, options: &WatchOptions) -> WatchTimers {
         let jitter = Duration::from_millis(self.environment.pick(BOOKMARK_JITTER_MS));
-        WatchTimers { timeout: self.watch_timeout(options), bookmark_interval: BOOKMARK_INTERVAL + jitter }
+        let early_end = self.end_watches.clone().notified_owned();
+        WatchTimers { early_end, timeout: self.watch_timeout(options), bookmark_interval: BOOKMARK_INTERVAL + jitter }
     }
 
     fn watch_timeout(&self, options: &WatchOptions) -> Duration {
@@ -104,6 +106,7 @@ impl ObjectReader {
 
 /// The timeout and bookmark interval of a watch.
 struct WatchTimers {
+    early_end: OwnedNotified,
     timeout: Duration,
     bookmark_interval: Duration,
 }
@@ -135,6 +138,7 @@ struct Watcher {
     /// Both timers are set once, not per event, because setting a timer takes a lock.
     next_bookmark: Pin<Box<Sleep>>,
     end: Pin<Box<Sleep>>,
+    early_end: Pin<Box<OwnedNotified>>,
 }
 
 impl Watcher {
@@ -151,6 +155,7 @@ impl Watcher {
             bookmark_interval: timers.bookmark_interval,
             next_bookmark: Box::pin(sleep_until(now + timers.bookmark_interval)),
             end: Box::pin(sleep_until(now + timers.timeout)),
+            early_end: Box::pin(timers.early_end),
         }
     }
 
@@ -223,6 +228,7 @@ impl Watcher {
             () = self.end.as_mut() => WakeReason::End,
             () = self.next_bookmark.as_mut(), if self.bookmarks => WakeReason::Bookmark,
             event = self.subscription.next() => WakeReason::Event(event),
+            () = self.early_end.as_mut() => WakeReason::End,
         }
     }
 

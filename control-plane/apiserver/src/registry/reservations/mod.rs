@@ -164,7 +164,17 @@ impl Reservations {
             Some(key) if ranges.contains(key) => {
                 Err(Status::conflict(target.kind, &target.name, "another node already has this pod CIDR"))
             }
-            Some(_) => Err(Status::conflict(target.kind, &target.name, "another node already has this internal IP")),
+            Some(key) => {
+                let last_part =
+                    |path: &[u8]| String::from_utf8_lossy(path).rsplit('/').next().unwrap_or_default().to_owned();
+                let owner = state.get(key).map(|reservation| last_part(&reservation.value)).unwrap_or_default();
+                let reason = format!(
+                    "node {owner} already has the internal IP {}; give each agent a --node-address at which the others \
+                     reach it, or delete {owner} if it is gone",
+                    last_part(key)
+                );
+                Err(Status::conflict(target.kind, &target.name, &reason))
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Access to storage: reads come from the watch cache, and writes go to the store as guarded transactions.
 
+pub(super) mod contention;
 pub(super) mod encryption;
 pub(super) mod reencryption;
 pub(super) mod stamp;

@@ -1,5 +1,6 @@
 //! Scenario tests of the registry's verbs on an in-memory store, without Raft or a disk.
 
+mod contention;
 mod deletion;
 mod errors;
 mod node_ports;

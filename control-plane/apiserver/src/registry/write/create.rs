@@ -12,8 +12,8 @@ use super::ObjectWriter;
 use crate::cache::{Stored, keys};
 use crate::environment::{generate_name, rfc3339};
 use crate::registry::context::{ManagedFieldsOperation, WriteContext};
-use crate::registry::guaranteed_update::MAX_ATTEMPTS;
 use crate::registry::quota::{self, Versions};
+use crate::registry::storage::contention::Attempts;
 use crate::registry::storage::txn::{CommitOutcome, WriteTxn};
 use crate::registry::{decode, reservations};
 use crate::request::{RequestContext, Target, WriteOptions};
@@ -36,7 +36,8 @@ impl ObjectWriter {
         }
         let generate = Some(value::text(&body, "/metadata/generateName").unwrap_or_default().to_owned());
         let generate = generate.filter(|base| target.name.is_empty() && !base.is_empty());
-        for _ in 0..MAX_ATTEMPTS {
+        let mut attempts = Attempts::until(cx.deadline);
+        while attempts.next().await {
             if let Some(base) = &generate {
                 target.name = generate_name(self.environment.as_ref(), base);
                 body["metadata"]["name"] = json!(target.name);

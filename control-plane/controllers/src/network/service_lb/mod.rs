@@ -52,6 +52,9 @@ const COMPONENT: &str = "service-lb-controller";
 /// The namespace and name of the API server's Service, and of the EndpointSlice with the masters' addresses.
 const API_SERVICE: (&str, &str) = ("default", "kubernetes");
 
+/// The annotation of that EndpointSlice with the virtual address of the API.
+pub const API_ADDRESS_ANNOTATION: &str = "xebec.dev/api-address";
+
 /// A Service or the ingress proxy, with the ports that it requests on the nodes.
 struct PortClaimant<'a> {
     entry: &'a Entry,
@@ -191,13 +194,13 @@ fn allocate(state: &ClusterState, pool: &Pool, services: &[PortClaimant<'_>]) ->
     requests.iter().map(|service_requests| allocated.by_ref().take(service_requests.len()).collect()).collect()
 }
 
-/// Returns a check for pool addresses that must not be allocated: the nodes' own, and those assigned by other load
-/// balancers.
+/// Returns a check for pool addresses that must not be allocated: the nodes' and masters' own, and those assigned by
+/// other load balancers.
 fn is_taken(state: &ClusterState) -> impl Fn(IpAddr) -> bool {
     let services = state.load_balancer_services().filter_map(|entry| entry.object.service());
     let others = services.filter(|service| !is_managed(&service.spec, &service.ingress));
     let others = others.flat_map(|service| &service.ingress).filter_map(|ingress| ingress.ip.as_deref()?.parse().ok());
-    let others: BTreeSet<IpAddr> = others.collect();
+    let others: BTreeSet<IpAddr> = others.chain(reserved::addresses(state)).collect();
     move |address| others.contains(&address) || state.nodes_with_address(address).next().is_some()
 }
 

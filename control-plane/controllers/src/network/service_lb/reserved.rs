@@ -1,11 +1,12 @@
-//! The ports that a load balancer cannot use on the nodes' addresses, because the cluster itself uses them.
+//! The addresses, and the ports on the nodes' addresses, that a load balancer cannot use because the cluster itself uses them.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use xebec_model::networking::reserved_ports;
 use xebec_model::settings::network_settings::{ENCRYPTION, Encryption, NAME, NAMESPACE};
 
-use super::{COMPONENT, masters_slice};
+use super::{API_ADDRESS_ANNOTATION, COMPONENT, masters_slice};
 use crate::action::{Action, EventType};
 use crate::resource::{ObjectRef, Resource};
 use crate::state::load_balancer::Port;
@@ -31,4 +32,13 @@ pub(super) fn on_masters<'a>(state: &'a ClusterState, ports: &'a [Port]) -> Opti
     let used: BTreeSet<i32> = slice.ports.iter().filter_map(|port| port.port).chain(raft).collect();
     let port = ports.iter().find(|(protocol, number)| protocol == "TCP" && used.contains(number))?;
     Some((port, slice.endpoints().map(|master| master.address).collect()))
+}
+
+/// Returns the masters' own addresses, and the virtual one.
+pub(super) fn addresses(state: &ClusterState) -> Vec<IpAddr> {
+    let Some(entry) = state.get(&masters_slice()) else { return Vec::new() };
+    let own =
+        entry.object.endpoint_slice().into_iter().flat_map(|slice| slice.endpoints()).map(|master| master.address);
+    let shared = entry.meta().annotations.get(API_ADDRESS_ANNOTATION).map(String::as_str);
+    own.chain(shared).filter_map(|address| address.parse().ok()).collect()
 }

@@ -222,6 +222,18 @@ fn raft_ports_are_not_used_on_master_addresses() {
 }
 
 #[test]
+fn pool_hands_out_no_address_of_the_masters() {
+    let metadata =
+        json!({"name": "kubernetes", "namespace": "default", "annotations": {"xebec.dev/api-address": "192.0.2.10"}});
+    let masters = json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+        "metadata": metadata, "endpoints": [{"addresses": ["192.0.2.11"]}]});
+    let mut cluster =
+        Cluster::of(three_nodes().into_iter().chain([masters, pool("192.0.2.10-192.0.2.12"), load_balancer("a", 80)]));
+    cluster.settle();
+    assert_eq!(addresses(&cluster, "a"), ["192.0.2.12"]);
+}
+
+#[test]
 fn a_load_balancer_gets_no_port_that_nodes_reserve() {
     let udp = |name: &str, port: u16| {
         with(load_balancer(name, port), json!({"spec": {"ports": [{"port": port, "protocol": "UDP"}]}}))

@@ -3,6 +3,7 @@
 
 mod balancer;
 mod masters;
+mod owners;
 mod workers;
 
 use std::time::{Duration, Instant};
@@ -16,9 +17,12 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 type Step = (&'static str, fn(&mut Cluster) -> Result<()>);
 
-const STEPS: [Step; 7] = [
+const STEPS: [Step; 10] = [
     ("unattended bootstrap", masters::bootstrap_unattended),
     ("API address", masters::fail_over),
+    ("reinstalled first master", owners::reinstall_first_master),
+    ("second owner of the API address", owners::contest_api_address),
+    ("leader that cannot hold it", owners::hand_over_address),
     ("overlapping LAN", workers::refuse_overlapping_lan),
     ("cloned worker", workers::clone),
     ("deleted worker", workers::delete_and_rejoin),

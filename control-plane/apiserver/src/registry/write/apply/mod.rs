@@ -12,7 +12,8 @@ use super::update::Proposal;
 use crate::cache::Stored;
 use crate::environment::rfc3339;
 use crate::registry::context::ManagedFieldsOperation;
-use crate::registry::guaranteed_update::MAX_ATTEMPTS;
+use crate::registry::guaranteed_update::contended;
+use crate::registry::storage::contention::Attempts;
 use crate::registry::{decode, scale};
 use crate::request::{RequestContext, Target, WriteOptions};
 
@@ -55,7 +56,8 @@ impl ObjectWriter {
         let now = rfc3339(self.environment.now());
         let writer = Writer { manager: &options.field_manager, subresource: target.subresource, now: &now };
         let merge = |live: &Value| apply::apply(target.kind.stored(), live, &config, &writer, configuration.force);
-        for _ in 0..MAX_ATTEMPTS {
+        let mut attempts = Attempts::until(cx.deadline);
+        while attempts.next().await {
             let propose = |_: &Stored, live: &Value| merge(live);
             let change = Proposal { ownership: ManagedFieldsOperation::Apply, propose: &propose };
             match self.rewrite(cx, target, options, &change).await {
@@ -73,7 +75,7 @@ impl ObjectWriter {
             }
             self.storage.read_barrier(cx.deadline).await?;
         }
-        Err(Status::modified(target.kind, &target.name))
+        Err(contended())
     }
 
     /// Whether the error means that the object is missing and apply may create it.
