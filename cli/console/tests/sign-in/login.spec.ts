@@ -136,3 +136,19 @@ test("a master publishes no secret with its provider", async ({ servers, issuer,
   const published: unknown = await (await request.get(`${servers.url}/.well-known/xebec-login`)).json();
   expect(published).toEqual({ issuer: issuer.url, clientId: "xebec", certificateAuthority: issuer.ca, scopes: [] });
 });
+
+test("a second account leaves the first one's kubeconfig alone", async ({ servers, issuer, page }) => {
+  const { port } = await start(servers, issuer);
+  const names = ["jane", "omar"];
+  for (const name of names) {
+    servers.write(name, await servers.admin(`login --print-kubeconfig --port=${port}`));
+    await page.context().clearCookies();
+    const login = servers.xebec(`login --kubeconfig=${name}`);
+    await page.goto(await login.prints(LINK));
+    await enterPassword(page, name);
+    await login.succeeds();
+  }
+  for (const name of names) {
+    expect(await kubectl(servers, `${WHOAMI} --kubeconfig=${name}`).succeeds()).toBe(`${name}@example.com`);
+  }
+});

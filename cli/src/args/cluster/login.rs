@@ -49,6 +49,9 @@ pub(crate) struct LoginSettings {
     /// Scopes to request beside `openid` [default: the master's --login-scopes]
     #[arg(long, value_name = "SCOPE,…")]
     pub(crate) scopes: Option<String>,
+    /// Selects the tokens of a further account at the same provider; `xebec login` writes it into the kubeconfig
+    #[arg(long, value_name = "SUBJECT", requires = "oidc_issuer_url")]
+    pub(crate) account: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -16,7 +16,7 @@ use xebec_apiserver::authn::oidc::{ClientSettings, OidcClient, ProviderError, To
 use xebec_cli_input::executables;
 
 use super::browser;
-use crate::args::{Connection, LoginArguments};
+use crate::args::{Connection, LoginArguments, LoginSettings};
 use crate::client::Session;
 use crate::kubeconfig::handout::Handout;
 use crate::kubeconfig::login::{LoginContext, anonymous};
@@ -31,9 +31,10 @@ pub(super) async fn run(connection: &Connection, mut arguments: LoginArguments) 
     arguments.settings = settings::complete(connection, arguments.settings).await?;
     let client = settings::client(&arguments.settings)?;
     if arguments.logout {
-        return log_out(client).await;
+        return log_out(client, arguments.settings.account.as_deref()).await;
     }
     if arguments.print_kubeconfig {
+        arguments.settings.account = None;
         return print_kubeconfig(connection, &settings::plugin_args(&arguments.settings));
     }
     if arguments.get_token || std::env::var_os(EXEC_INFO).is_some() {
@@ -46,16 +47,19 @@ pub(super) async fn run(connection: &Connection, mut arguments: LoginArguments) 
 async fn log_in(connection: &Connection, client: ClientSettings, arguments: &LoginArguments) -> Result<()> {
     let context = LoginContext::read(connection)?;
     let server = kubeconfig::load(&anonymous(connection))?.endpoint;
-    let file = TokenFile::of(&client)?;
-    let tokens = flows::sign_in(client, arguments).await?;
+    let first = TokenFile::of(&client, None)?;
+    let tokens = flows::sign_in(client.clone(), arguments).await?;
     let name = user_name(connection, &tokens).await;
     let name = name.context(
         "you signed in, but the cluster did not accept the token; check the master's log, and its \
          --oidc-client-id and --oidc-signing-algs",
     )?;
-    let _lock = file.lock().await?;
+    let _first_lock = first.lock().await?;
+    let account = if first.is_for(&tokens)? { None } else { tokens.subject() };
+    let file = TokenFile::of(&client, account.as_deref())?;
+    let _lock = if account.is_some() { Some(file.lock().await?) } else { None };
     file.write(&tokens)?;
-    let args = settings::plugin_args(&arguments.settings);
+    let args = settings::plugin_args(&LoginSettings { account, ..arguments.settings.clone() });
     if context.plugin_args.is_some() {
         context.update(connection, &args)?;
     } else {
@@ -80,7 +84,8 @@ async fn user_name(connection: &Connection, tokens: &Tokens) -> Result<String> {
 }
 
 async fn current_tokens(client: ClientSettings, arguments: &LoginArguments) -> Result<Tokens> {
-    let file = TokenFile::of(&client)?;
+    let account = arguments.settings.account.as_deref();
+    let file = TokenFile::of(&client, account)?;
     let _lock = file.lock().await?;
     let tokens = match file.read()? {
         Some(saved) if Timestamp::now() < saved.refresh_at => return Ok(saved),
@@ -93,6 +98,10 @@ async fn current_tokens(client: ClientSettings, arguments: &LoginArguments) -> R
         Some(tokens) => tokens,
         None => flows::sign_in(client, arguments).await?,
     };
+    ensure!(
+        file.is_for(&tokens)? && (account.is_none() || account == tokens.subject().as_deref()),
+        "you signed in with another account than this kubeconfig has used; run `xebec login` to switch to it"
+    );
     file.write(&tokens)?;
     Ok(tokens)
 }
@@ -119,8 +128,8 @@ fn print_credential(tokens: &Tokens) -> Result<()> {
     print::line(&json!({"apiVersion": version, "kind": "ExecCredential", "status": status}).to_string())
 }
 
-async fn log_out(client: ClientSettings) -> Result<()> {
-    let file = TokenFile::of(&client)?;
+async fn log_out(client: ClientSettings, account: Option<&str>) -> Result<()> {
+    let file = TokenFile::of(&client, account)?;
     let _lock = file.lock().await?;
     let saved = file.read()?;
     file.remove()?;

@@ -78,6 +78,7 @@ pub(super) fn plugin_args(settings: &LoginSettings) -> Vec<String> {
         ("oidc-client-secret-file", settings.oidc_client_secret_file.as_ref().map(|path| path.display().to_string())),
         ("oidc-ca-data", settings.oidc_ca_data.clone()),
         ("scopes", settings.scopes.clone()),
+        ("account", settings.account.clone()),
         ("flow", (settings.flow == Some(LoginFlow::Device)).then(|| "device".to_owned())),
         ("port", settings.port.map(|port| port.to_string())),
     ];
@@ -98,6 +99,7 @@ mod tests {
             oidc_client_id: Some("--logout".to_owned()),
             oidc_client_secret_file: Some("/my secret".into()),
             oidc_ca_file: None,
+            account: Some("auth0|7".to_owned()),
             oidc_ca_data: Some("YQ==".to_owned()),
             scopes: Some("email,api://xebec/.default".to_owned()),
         };

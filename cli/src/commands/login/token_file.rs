@@ -1,4 +1,4 @@
-//! Keeps the tokens of one provider and client in `~/.kube/xebec-login`, readable only by the user.
+//! Keeps the tokens of one provider, client and account in `~/.kube/xebec-login`, readable only by the user.
 
 use std::fs::{File, TryLockError};
 use std::io::ErrorKind;
@@ -20,11 +20,13 @@ const SILENT_WAIT: Duration = Duration::from_secs(3);
 pub(super) struct TokenFile(PathBuf);
 
 impl TokenFile {
-    pub(super) fn of(client: &ClientSettings) -> Result<Self> {
+    /// Without `account`, it is the file of the first account that has signed in.
+    pub(super) fn of(client: &ClientSettings, account: Option<&str>) -> Result<Self> {
         let directory = std::env::home_dir().context("set HOME, to keep tokens there")?.join(".kube/xebec-login");
         files::create_directory(&directory)?;
-        let key =
+        let mut key =
             serde_json::to_vec(&(&client.issuer, &client.client_id, &client.certificate_authority, &client.scopes))?;
+        key.extend(account.unwrap_or_default().bytes());
         Ok(Self(directory.join(hex(&Sha256::digest(key)[..16])).with_extension("json")))
     }
 
@@ -54,11 +56,21 @@ impl TokenFile {
         }
     }
 
+    /// A file stays with its account, also after a logout, because other kubeconfigs may use it.
+    pub(super) fn is_for(&self, tokens: &Tokens) -> Result<bool> {
+        let saved = self.read()?.and_then(|saved| saved.subject());
+        let owner = saved.or_else(|| files::read(&self.0.with_extension("account")).ok());
+        Ok(owner.is_none() || owner == tokens.subject())
+    }
+
     pub(super) fn write(&self, tokens: &Tokens) -> Result<()> {
         Ok(files::write(&self.0, &serde_json::to_vec(tokens)?)?)
     }
 
     pub(super) fn remove(&self) -> Result<()> {
+        if let Some(subject) = self.read()?.and_then(|saved| saved.subject()) {
+            files::write(&self.0.with_extension("account"), subject.as_bytes())?;
+        }
         Ok(files::remove(&self.0)?)
     }
 }

@@ -10,9 +10,9 @@ use oauth2::basic::{
 };
 use oauth2::{
     AsyncHttpClient, AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, DeviceAuthorizationUrl,
-    ErrorResponse, ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl,
-    RefreshToken, RequestTokenError, RevocationUrl, Scope, StandardDeviceAuthorizationResponse, StandardRevocableToken,
-    StandardTokenResponse, TokenResponse, TokenUrl,
+    EndpointSet, ErrorResponse, ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeChallenge, PkceCodeVerifier,
+    RedirectUrl, RefreshToken, RequestTokenError, RevocationUrl, Scope, StandardDeviceAuthorizationResponse,
+    StandardRevocableToken, StandardTokenResponse, TokenResponse, TokenUrl,
 };
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,7 @@ use super::token::UnverifiedToken;
 /// Requested by default, if the provider lists them.
 const USUAL_SCOPES: [&str; 4] = ["email", "profile", "groups", OFFLINE_ACCESS];
 const OFFLINE_ACCESS: &str = "offline_access";
+const ENTRA_ISSUERS: [&str; 2] = ["https://login.microsoftonline.", "https://sts.windows.net/"];
 /// A token is refreshed this long before it expires, or after three quarters of a short life.
 const REFRESH_MARGIN: SignedDuration = SignedDuration::from_secs(60);
 
@@ -58,7 +59,7 @@ pub struct Tokens {
     pub expires: Timestamp,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct IdTokenField {
     id_token: Option<String>,
 }
@@ -99,9 +100,11 @@ impl OidcClient {
         let request = client.authorize_url(CsrfToken::new_random).set_pkce_challenge(challenge);
         // `access_type` is Google's way to ask for a refresh token.
         let mut request = request.add_extra_param("nonce", nonce.clone()).add_extra_param("access_type", "offline");
-        // The standard's way needs consent. Entra ID does not, and would send users to their administrator for it.
-        let is_entra = self.settings.issuer.starts_with("https://login.microsoftonline.com/");
-        if self.scopes().iter().any(|scope| **scope == OFFLINE_ACCESS) && !is_entra {
+        // Both ways need consent. Entra ID does not, and would send users to their administrator for it.
+        let is_entra = ENTRA_ISSUERS.iter().any(|start| self.settings.issuer.starts_with(start));
+        let wants_refresh = self.scopes().iter().any(|scope| **scope == OFFLINE_ACCESS)
+            || !lists(&self.discovery.scopes_supported, OFFLINE_ACCESS);
+        if wants_refresh && !is_entra {
             request = request.add_extra_param("prompt", "consent");
         }
         let (url, state) = request.add_scopes(self.scopes()).url();
@@ -124,13 +127,16 @@ impl OidcClient {
         let client = client.set_device_authorization_url(DeviceAuthorizationUrl::from_url(url));
         // Keycloak requires PKCE here too if the client enforces it. Providers must ignore unknown parameters.
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
-        let started = client
-            .exchange_device_code()
-            .add_scopes(self.scopes())
-            .add_extra_param("code_challenge", challenge.as_str())
-            .add_extra_param("code_challenge_method", challenge.method().as_str())
-            .request_async(&self.provider)
-            .await;
+        let start = async |client: &oauth2::Client<_, _, _, _, _, _, EndpointSet, _, _, _>| {
+            let request = client.exchange_device_code().add_scopes(self.scopes());
+            let request = request.add_extra_param("code_challenge", challenge.as_str());
+            request.add_extra_param("code_challenge_method", "S256").request_async(&self.provider).await
+        };
+        // Dex reads this request's client only from the form, and says so too late. Others insist on their listed method.
+        let mut started = start(&client.clone().set_auth_type(AuthType::RequestBody)).await;
+        if started.is_err() && self.settings.client_secret.is_some() {
+            started = start(&client).await;
+        }
         let started: StandardDeviceAuthorizationResponse = started.map_err(failure)?;
         let complete = started.verification_uri_complete().map(|url| url.secret());
         show(complete.unwrap_or(started.verification_uri()), started.user_code().secret());
@@ -144,7 +150,12 @@ impl OidcClient {
     pub async fn refresh(&self, refresh_token: &str) -> Result<Tokens, ProviderError> {
         let client = self.oauth().set_token_uri(self.token_url()?);
         let token = RefreshToken::new(refresh_token.to_owned());
-        let granted = client.exchange_refresh_token(&token).request_async(&self.provider).await.map_err(failure)?;
+        let granted = client.exchange_refresh_token(&token).request_async(&self.provider).await;
+        let granted = granted.map_err(|error| match &error {
+            RequestTokenError::Request(_) => failure(error),
+            RequestTokenError::ServerResponse(response) if is_final(response.error().as_ref()) => failure(error),
+            _ => ProviderError::request(client.token_uri().as_str(), &failure(error)),
+        })?;
         let mut tokens = Tokens::read(&granted, Timestamp::now())?;
         tokens.refresh_token.get_or_insert(token.into_secret());
         Ok(tokens)
@@ -180,6 +191,11 @@ impl OidcClient {
 }
 
 impl Tokens {
+    /// The provider's ID of the account, unverified.
+    pub fn subject(&self) -> Option<String> {
+        UnverifiedToken::parse(&self.id_token)?.claims["sub"].as_str().map(str::to_owned)
+    }
+
     /// The times are by this machine's clock, which may differ from the provider's.
     fn read(granted: &Granted, now: Timestamp) -> Result<Self, ProviderError> {
         let id_token =
@@ -198,8 +214,25 @@ impl<'c> AsyncHttpClient<'c> for Provider {
     type Future = BoxFuture<'c, Result<HttpResponse, ProviderError>>;
 
     fn call(&'c self, request: HttpRequest) -> Self::Future {
-        Box::pin(async move { self.send(request.try_into().map_err(invalid)?).await })
+        Box::pin(async move { Ok(self.send(request.try_into().map_err(invalid)?).await?.map(unquote_numbers)) })
     }
+}
+
+/// Entra ID's first version of the protocol sends them as strings.
+fn unquote_numbers(body: Vec<u8>) -> Vec<u8> {
+    let Ok(mut response) = serde_json::from_slice::<serde_json::Value>(&body) else { return body };
+    for field in ["expires_in", "interval"] {
+        if let Some(number) = response[field].as_str().and_then(|text| text.parse::<u64>().ok()) {
+            response[field] = number.into();
+        }
+    }
+    response.to_string().into_bytes()
+}
+
+/// Whether an error code is the provider's own refusal, and not an outage or the answer of a proxy in front of it.
+fn is_final(code: &str) -> bool {
+    let parts = ["invalid_", "unauthorized_", "unsupported_", "access_", "admin_", "token", "_required"];
+    parts.iter().any(|part| code.contains(part))
 }
 
 /// A provider that omits the list is assumed to support the item.
@@ -228,5 +261,41 @@ fn failure<T: ErrorResponse>(error: RequestTokenError<ProviderError, T>) -> Prov
             invalid(format!("the provider's response is invalid at `{}`", error.path()))
         }
         RequestTokenError::Other(problem) => invalid(format!("the provider's response is invalid: {problem}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_lifetime_is_read() {
+        let body = br#"{"access_token": "7", "token_type": "Bearer", "expires_in": "3599"}"#;
+        let granted: Granted = serde_json::from_slice(&unquote_numbers(body.into())).unwrap();
+        assert_eq!(granted.expires_in(), Some(Duration::from_secs(3599)));
+        assert_eq!(unquote_numbers(b"[1]".into()), b"[1]");
+    }
+
+    #[test]
+    fn only_a_refusal_ends_a_sign_in() {
+        assert!(["invalid_grant", "interaction_required", "token_inactive"].into_iter().all(is_final));
+        assert!(!["temporarily_unavailable", "server_error", "Not Found"].into_iter().any(is_final));
+    }
+
+    #[test]
+    fn consent_is_requested_where_a_refresh_token_needs_it() {
+        for (issuer, scope, expected) in [
+            ("https://accounts.google.com", "email", true),
+            ("https://id.example", OFFLINE_ACCESS, true),
+            ("https://sts.windows.net/tenant/", "openid", false),
+        ] {
+            let discovery = serde_json::json!({"issuer": issuer, "jwks_uri": issuer, "authorization_endpoint": issuer, "scopes_supported": [scope]});
+            let client = OidcClient {
+                settings: ClientSettings { issuer: issuer.to_owned(), ..ClientSettings::default() },
+                provider: Provider::new(issuer, None, "").unwrap(),
+                discovery: Arc::new(serde_json::from_value(discovery).unwrap()),
+            };
+            assert_eq!(client.begin("http://localhost").unwrap().0.contains("prompt=consent"), expected, "{issuer}");
+        }
     }
 }
