@@ -166,6 +166,12 @@ impl Session {
         request
     }
 
+    /// Prints the response's warnings, and returns its message.
+    pub(crate) fn heed<A>(&self, response: tonic::Response<A>) -> A {
+        self.notices.print_warnings(response.metadata());
+        response.into_inner()
+    }
+
     /// Sends `message` with `call`. Retries within the timeout, as long as the failed request certainly had no effect.
     pub(crate) async fn call_with_retry<M, A, F>(
         &self,
@@ -181,10 +187,7 @@ impl Session {
             let (mut request, before) = (self.request(message.clone()), start.elapsed());
             request.set_timeout(self.timeout.saturating_sub(before));
             let error = match call(self.objects(), request).await {
-                Ok(response) => {
-                    self.notices.print_warnings(response.metadata());
-                    return Ok(response.into_inner());
-                }
+                Ok(response) => return Ok(self.heed(response)),
                 Err(error) => error,
             };
             let spent = start.elapsed();

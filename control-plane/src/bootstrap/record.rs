@@ -73,6 +73,9 @@ pub struct TokenRecord {
     pub created: Timestamp,
     /// The token is rejected from this time on.
     pub expires: Timestamp,
+    /// Empty if unknown.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) created_by: String,
     salt: String,
     hash: String,
 }
@@ -112,6 +115,7 @@ impl TokenRecord {
             role,
             description: description.to_owned(),
             created: now,
+            created_by: String::new(),
             expires: now.checked_add(ttl).unwrap_or(Timestamp::MAX),
             hash: digest(&salt, &secret),
             salt,

@@ -63,9 +63,21 @@ impl Tokens {
         ttl: SignedDuration,
         deadline: Instant,
     ) -> Result<JoinToken, TokensError> {
+        self.create_as("", role, description, ttl, deadline).await
+    }
+
+    pub(crate) async fn create_as(
+        &self,
+        user: &str,
+        role: TokenRole,
+        description: &str,
+        ttl: SignedDuration,
+        deadline: Instant,
+    ) -> Result<JoinToken, TokensError> {
         let now = Timestamp::now();
         let seed = Seed { id: rand::random(), secret: rand::random(), salt: rand::random() };
-        let (record, secret) = TokenRecord::create(role, description, ttl, now, &seed);
+        let (mut record, secret) = TokenRecord::create(role, description, ttl, now, &seed);
+        user.clone_into(&mut record.created_by);
         let (expired, valid): (Vec<_>, Vec<_>) = self.all()?.into_iter().partition(|token| token.is_expired(now));
         if valid.len() >= MAX_TOKENS {
             return Err(TokensError::TooMany);
@@ -112,7 +124,7 @@ impl Tokens {
         Ok(parse(&found.value, id)?.check(secret, role, Timestamp::now())?)
     }
 
-    fn all(&self) -> Result<Vec<TokenRecord>, TokensError> {
+    pub(crate) fn all(&self) -> Result<Vec<TokenRecord>, TokensError> {
         let state = self.store.state();
         state
             .range(PREFIX.as_bytes(), None)

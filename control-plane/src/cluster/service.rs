@@ -272,7 +272,7 @@ impl Cluster for ClusterService {
         request: Request<CreateTokenRequest>,
     ) -> Result<Response<CreateTokenResponse>, Status> {
         let role = TokenRole::from_wire(request.get_ref().role());
-        require(&*self.authorizer, &request, token_access("create", role.map(TokenRole::as_str)))?;
+        let user = require(&*self.authorizer, &request, token_access("create", role.map(TokenRole::as_str)))?;
         let role = role.ok_or_else(|| Status::invalid_argument("role must be server or agent"))?;
         let params = request.into_inner();
         if params.description.len() > MAX_DESCRIPTION_BYTES {
@@ -281,7 +281,8 @@ impl Cluster for ClusterService {
             )));
         }
         let ttl = token_ttl(params.ttl_seconds)?;
-        let created = self.tokens.create(role, &params.description, ttl, Instant::now() + REQUEST_TIMEOUT).await;
+        let created =
+            self.tokens.create_as(&user.name, role, &params.description, ttl, Instant::now() + REQUEST_TIMEOUT).await;
         Ok(Response::new(CreateTokenResponse { token: created.map_err(tokens_status)?.reveal() }))
     }
 

@@ -4,14 +4,14 @@
 //! The two cannot be written in one transaction. The token is returned only after both exist, and is revoked before
 //! either is deleted, so an interrupted change leaves a record that gives no access and that `revoke` removes.
 
+pub(crate) mod expiry;
+mod leftovers;
 mod rules;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::rbac::v1::Subject;
-use serde::Deserialize;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use xebec_apiserver::audit::AuditTarget;
@@ -21,14 +21,14 @@ use xebec_apiserver::authz::cluster::{Access, GROUP, require};
 use xebec_apiserver::backend::store_status;
 use xebec_apiserver::environment::rfc3339;
 use xebec_apiserver::registry::Registry;
-use xebec_apiserver::request::{RequestContext, RequestInfo, WriteOptions};
-use xebec_kinds::kinds::{CLUSTER_ROLE, CLUSTER_ROLE_BINDING, ROLE_BINDING};
-use xebec_proto::task;
+use xebec_apiserver::request::{RequestContext, RequestInfo, User, WriteOptions};
+use xebec_kinds::kinds::CLUSTER_ROLE;
 use xebec_proto::v1::users_server::Users;
 use xebec_proto::v1::{
     AddUserRequest, AddUserResponse, ListUsersRequest, ListUsersResponse, ManagedUser, RevokeUserRequest,
     RevokeUserResponse,
 };
+use xebec_proto::{task, warnings};
 use xebec_store::Store;
 
 use crate::grpc::to_grpc_status;
@@ -58,6 +58,7 @@ impl Users for UsersService {
         let cx = RequestContext::new(caller, Instant::now() + REQUEST_TIMEOUT);
         self.registry.read_barrier(cx.deadline).await.map_err(to_grpc_status)?;
         let replaced = self.check_new_user(&request)?;
+        let inherited = self.bindings_warning(&request, name, replaced.as_ref());
         let mut user = UserRecord::default();
         user.name.clone_from(name);
         user.uid = uuid::Uuid::new_v4().to_string();
@@ -71,7 +72,10 @@ impl Users for UsersService {
         // In a task of its own, so that a client that disconnects does not interrupt it.
         let adding = task::spawn(self.clone().add(user, replaced, cx));
         adding.await.map_err(|error| Status::internal(error.to_string()))??;
-        Ok(Response::new(AddUserResponse { user: added, token, serving_ca: self.pki.cas().serving.bundle() }))
+        let mut response =
+            Response::new(AddUserResponse { user: added, token, serving_ca: self.pki.cas().serving.bundle() });
+        warnings::append(response.metadata_mut(), inherited.as_slice());
+        Ok(response)
     }
 
     async fn list_users(&self, request: Request<ListUsersRequest>) -> Result<Response<ListUsersResponse>, Status> {
@@ -92,12 +96,14 @@ impl Users for UsersService {
         let stored = StoredUser::get(&self.store.state(), name);
         let namespace = stored.as_ref().and_then(|stored| stored.record().namespace.as_deref());
         audit(&request, "delete", namespace, name);
-        require(&*self.authorizer, &request, access("delete", namespace, Some(name)))?;
+        let caller = require(&*self.authorizer, &request, access("delete", namespace, Some(name)))?;
         let stored = stored.ok_or_else(|| {
             Status::not_found(format!("user {name:?} not found: only those in `xebec user list` can be revoked"))
         })?;
-        self.remove(&stored).await?;
-        Ok(Response::new(RevokeUserResponse {}))
+        self.remove(&stored, caller).await?;
+        let mut response = Response::new(RevokeUserResponse {});
+        warnings::append(response.metadata_mut(), &self.leftovers(&request, &stored));
+        Ok(response)
     }
 }
 
@@ -127,7 +133,7 @@ impl UsersService {
         let impersonation =
             Access { verb: "impersonate", group: "", resource: "users", namespace: None, name: Some(name) };
         if require(&*self.authorizer, request, impersonation).is_err()
-            && self.has_other_bindings(name, replaced.as_ref())
+            && !self.other_bindings(name, replaced.as_ref()).is_empty()
         {
             return Err(Status::permission_denied(format!(
                 "roles are already bound to the name {name:?}, which you may not impersonate; choose another name"
@@ -136,24 +142,9 @@ impl UsersService {
         Ok(replaced)
     }
 
-    fn has_other_bindings(&self, name: &str, replaced: Option<&StoredUser>) -> bool {
-        #[derive(Deserialize)]
-        struct Binding {
-            subjects: Option<Vec<Subject>>,
-        }
-        let own = replaced.map(|old| rules::binding_target(old.record()));
-        let bindings = [&ROLE_BINDING, &CLUSTER_ROLE_BINDING].map(|kind| self.registry.cache().list(kind, None));
-        bindings.iter().flatten().any(|binding| {
-            let meta = binding.object.meta();
-            let is_own = own.as_ref().is_some_and(|own| own.name == meta.name && own.namespace == meta.namespace);
-            let subjects = binding.object.decode::<Binding>().ok().and_then(|binding| binding.subjects);
-            !is_own && subjects.iter().flatten().any(|subject| subject.kind == "User" && subject.name == name)
-        })
-    }
-
     async fn add(self, user: UserRecord, replaced: Option<StoredUser>, cx: RequestContext) -> Result<(), Status> {
         if let Some(replaced) = replaced {
-            self.remove(&replaced).await?;
+            self.remove(&replaced, cx.user.clone()).await?;
         }
         if !self.store.txn(user.create(), cx.deadline).await.map_err(store_status)?.succeeded {
             return Err(exists(&user.name));
@@ -171,13 +162,14 @@ impl UsersService {
         Err(to_grpc_status(status))
     }
 
-    async fn remove(&self, stored: &StoredUser) -> Result<(), Status> {
+    async fn remove(&self, stored: &StoredUser, caller: Arc<User>) -> Result<(), Status> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         if !self.store.txn_freeing(stored.revoke(), deadline).await.map_err(store_status)?.succeeded {
             return Err(Status::aborted("the user was removed or replaced in the meantime"));
         }
         let binding = rules::binding_target(stored.record());
-        self.registry.delete_if_exists(&RequestContext::internal(), &binding).await.map_err(|status| {
+        let cx = RequestContext::internal().impersonated_by(Some(caller));
+        self.registry.delete_if_exists(&cx, &binding).await.map_err(|status| {
             let message = status.message;
             Status::failed_precondition(format!("the token is revoked, but its binding remains; try again: {message}"))
         })?;

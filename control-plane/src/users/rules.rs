@@ -41,6 +41,10 @@ pub(super) fn binding_target(user: &UserRecord) -> Target {
     Target::new(kind, user.namespace.as_deref(), &format!("xebec:user:{}", user.name))
 }
 
+pub(super) fn is_subject(subject: &serde_json::Value, name: &str) -> bool {
+    subject["kind"] == "User" && subject["name"] == name
+}
+
 /// A ClusterRoleBinding has the same fields as a RoleBinding.
 pub(super) fn binding(user: &UserRecord) -> serde_json::Value {
     let target = binding_target(user);

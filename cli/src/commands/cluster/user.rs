@@ -21,14 +21,14 @@ pub(crate) async fn run(connection: &Connection, command: UserCommand) -> Result
         }
         UserCommand::List(arguments) => list(&session, namespace, arguments.output).await,
         UserCommand::Revoke { name } => {
-            session.users().revoke_user(session.request(RevokeUserRequest { name: name.clone() })).await?;
+            session.heed(session.users().revoke_user(session.request(RevokeUserRequest { name: name.clone() })).await?);
             print::line(&print::escape(&format!("user {name} revoked")))
         }
     }
 }
 
 async fn add(session: &Session, request: AddUserRequest) -> Result<()> {
-    let added = session.users().add_user(session.request(request)).await?.into_inner();
+    let added = session.heed(session.users().add_user(session.request(request)).await?);
     let ManagedUser { name, role, namespace, expires, .. } = added.user.context("the master returned no user")?;
     let handout = Handout {
         server: session.server(),

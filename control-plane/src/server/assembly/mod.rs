@@ -149,6 +149,7 @@ impl Assembly<'_> {
         tasks.spawn_boxed(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
         tasks.spawn_boxed(manifests::run(self.manifests(&registry), shutdown.clone()));
         tasks.spawn_boxed(safe_rollouts::run(registry.clone(), self.store.clone(), shutdown.clone()));
+        tasks.spawn_boxed(crate::users::expiry::run(registry.clone(), self.store.clone(), shutdown.clone()));
         tasks.spawn_boxed(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
         let flow_control = self.flow_control(tasks, shutdown);
         let snapshots = snapshots::start_manager(self.config, self.file, self.store, &registry, tasks, shutdown);

@@ -204,6 +204,10 @@ async fn restore(arguments: RestoreArguments) -> Result<()> {
             running.join(" and ")
         )));
     }
+    print::note(
+        "Warning: users, join tokens, nodes and role bindings that were revoked or deleted after this snapshot have their \
+         access again. Check `xebec user list`, `xebec token list` and `xebec history -A`, and revoke them again",
+    );
     print::out(&print::escape(&next_steps_text(&recovered)))
 }
 
