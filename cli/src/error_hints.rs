@@ -124,6 +124,13 @@ fn hint_for(error: &anyhow::Error) -> Option<String> {
         if status.code() == Code::Unknown && find::<std::io::Error>(error).is_some() {
             return Some(CONNECTION_LOST_HINT.to_owned());
         }
+        // Admission refuses with the same code as a missing role.
+        if ["violates PodSecurity", "exceeded quota", "denied request", "denied the request"]
+            .iter()
+            .any(|text| status.message().contains(text))
+        {
+            return None;
+        }
         let exists = kubernetes_status(status).is_some_and(|status| status["reason"] == "AlreadyExists");
         return status_hint(if exists { Code::AlreadyExists } else { status.code() }).map(str::to_owned);
     }

@@ -105,26 +105,128 @@ fn deletions_and_creations_are_undone() {
     assert_refused(&masters, "get deployment web", "not found");
 }
 
+fn apply(masters: &Masters, objects: &str) {
+    std::fs::write(masters.path("objects.yaml"), objects.trim().replace('\n', "\n---\n").replace("    ", ""))
+        .expect("write the objects");
+    run(masters, "apply --server-side --field-manager pipeline -f objects.yaml");
+}
+
+fn wait_for(masters: &Masters, line: &str, expected: &str) -> String {
+    until(expected, || {
+        let result = masters.try_run("m1", &words(line));
+        let printed = result.stdout + &result.stderr;
+        if printed.contains(expected) { Ok(printed) } else { Err(printed) }
+    })
+}
+
 #[test]
-fn why_names_a_deletion_only_while_the_object_is_missing() {
+fn why_names_only_changes_to_what_it_has_diagnosed() {
     let masters = start_one();
-    run(&masters, "create deployment web --image app:1 --replicas 0");
+    run(&masters, "create deployment web --image app:1");
     run(&masters, "set env deployment/web A=b");
-    let volume =
-        json!({"spec": {"template": {"spec": {"volumes": [{"name": "a", "configMap": {"name": "settings"}}]}}}});
-    run(&masters, &format!("patch deployment web -p {volume}"));
-    for (command, expected) in [
-        ("scale deployment/web --replicas 1", "Deployment web was changed (spec.template.spec.volumes added"),
-        ("delete configmap settings", "ConfigMap settings was deleted"),
-        ("create configmap settings", "ConfigMap settings was replaced"),
-        ("delete serviceaccount default", "ConfigMap settings was replaced"),
-    ] {
-        run(&masters, command);
-        until(expected, || {
-            let printed = run(&masters, "why deployment/web");
-            if printed.contains(expected) { Ok(()) } else { Err(printed) }
-        });
+    run(&masters, "delete configmap settings");
+    assert!(!wait_for(&masters, "why deployment/web", "not scheduled").contains("xebec undo"));
+
+    run(&masters, "create service clusterip web --tcp 80");
+    run(&masters, "create ingress web --rule a.test/=web:80");
+    let broken = change(&masters, "service/web", "set selector service/web app=typo");
+    run(&masters, r#"patch ingress web --type json -p [{"op":"add","path":"/spec/rules/0/host","value":"b.test"}]"#);
+    wait_for(&masters, "why ingress/web", &format!("`xebec undo {broken}`"));
+    run(&masters, "delete deployment web");
+    assert!(!run(&masters, "why ingress/web").contains("xebec undo"), "that undo would no longer repair it");
+}
+
+#[test]
+fn next_apply_after_an_undo_gives_exactly_its_manifest() {
+    let masters = start_one();
+    let set = |data: &str| {
+        apply(&masters, &format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: a}}, data: {{{data}}}}}"))
+    };
+    for last_step in ["get cm a", "delete cm a"] {
+        set("mode: one, old: x");
+        set("mode: typo, other: x");
+        run(&masters, &format!("undo --yes {}", change(&masters, "cm/a", last_step)));
+        set("mode: two");
+        assert_eq!(masters.json("m1", &words("get cm a"))["data"], json!({"mode": "two"}));
     }
+}
+
+#[test]
+fn one_undo_brings_back_what_one_deletion_took() {
+    let masters = start_one();
+    apply(&masters, "
+        {apiVersion: v1, kind: Namespace, metadata: {name: shop}}
+        {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: permits.a.test}, spec: {group: a.test, scope: Namespaced, \
+        names: {plural: permits, kind: Permit}, versions: [{name: v1, served: true, storage: true, \
+        schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}");
+    wait_for(&masters, "api-resources", "permits");
+    apply(&masters, "
+        {apiVersion: a.test/v1, kind: Permit, metadata: {name: one, namespace: shop}, status: {state: asked}}
+        {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: shop}, imagePullSecrets: [{name: pull}]}
+        {apiVersion: v1, kind: Service, metadata: {name: db, namespace: shop}, spec: {ports: [{port: 1}]}}
+        {apiVersion: v1, kind: Endpoints, metadata: {name: db, namespace: shop}, subsets: [{addresses: [{ip: 192.0.2.1}], ports: [{port: 1}]}]}
+        {apiVersion: v1, kind: PersistentVolume, metadata: {name: disk}, spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], hostPath: {path: /a}}}
+        {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data, namespace: shop}, \
+        spec: {storageClassName: '', accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}");
+    let get = |object: &str| masters.json("m1", &words(&format!("get {object} -n shop")));
+    let owners = || json!([{"apiVersion": "a.test/v1", "kind": "Permit", "name": "one", "uid": get("permit/one")["metadata"]["uid"]}]);
+    let metadata = json!({"name": "key", "namespace": "shop", "ownerReferences": owners()});
+    apply(
+        &masters,
+        &json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {"a": "b2xk"}}).to_string(),
+    );
+    run(&masters, "create deployment web --image app:1 -n shop");
+    let granted = change(
+        &masters,
+        "permit/one -n shop",
+        r#"patch permit one -n shop --type merge -p {"status":{"state":"granted"}}"#,
+    );
+    assert!(run(&masters, &format!("undo {granted} --yes")).contains("status.state"));
+    wait_for(&masters, "get pvc -n shop", "Bound");
+
+    for (object, taken) in [
+        ("service/db", "endpoints/db"),
+        ("permit/one", "secret/key"),
+        ("crd/permits.a.test", "secret/key"),
+        ("namespace/shop", "pvc/data"),
+    ] {
+        let entry = change(&masters, &format!("{object} -n shop"), &format!("delete {object} -n shop"));
+        wait_for(&masters, &format!("get {taken} -n shop"), "not found");
+        run(&masters, &format!("undo {entry} --yes"));
+        assert_refused(&masters, &format!("undo {entry} --yes"), "exists again");
+        assert_eq!(get("endpoints/db")["subsets"][0]["addresses"][0]["ip"], "192.0.2.1");
+        assert_eq!(get("permit/one")["status"]["state"], "asked");
+        assert_eq!(get("secret/key")["metadata"]["ownerReferences"], owners());
+    }
+    assert_eq!(get("secret/key")["data"]["a"], "b2xk");
+    assert_eq!(get("serviceaccount/default")["imagePullSecrets"][0]["name"], "pull");
+    assert!(wait_for(&masters, "get pvc -n shop", "Bound").contains("disk"));
+    wait_for(&masters, "get pods -n shop", "web-");
+}
+
+#[test]
+fn restore_reveals_neither_another_tenant_nor_an_erased_past() {
+    let mut masters = start_one();
+    run(&masters, "create namespace shop");
+    run(&masters, "create rolebinding red --clusterrole cluster-admin --user red -n shop");
+    let own = change(&masters, "secret/own -n shop", "create secret generic own -n shop");
+    run(&masters, "snapshot save ./backup.snap");
+    run(&masters, "delete namespace shop");
+    run(&masters, "create namespace shop");
+    let foreign = change(&masters, "secret/bank -n shop", "create secret generic bank -n shop");
+    let erased = change(&masters, "cm/settings", "label cm settings a=b");
+    change(&masters, "cm/settings", "history cm/settings --erase --yes");
+    masters.kill("m1");
+    assert!(run(&masters, "snapshot restore ./backup.snap --data-dir m1").contains("have their access again"));
+    masters.restart("m1");
+    masters.wait_for_voters("m1", 1);
+
+    run(&masters, &format!("get secret bank -n shop --at {foreign}"));
+    run(&masters, &format!("get secret own -n shop --at {own} --as red"));
+    assert_refused(&masters, &format!("get secret bank -n shop --at {foreign} --as red"), "restored after");
+    assert_refused(&masters, &format!("undo {foreign} --as red"), "no entry");
+    assert!(!run(&masters, "history -n shop --as red").contains("bank"));
+    assert_refused(&masters, &format!("get cm settings --at {erased}"), "does not cover");
 }
 
 /// A recovery compacts the store, so the new master can get the entry only from the other journal.

@@ -14,7 +14,7 @@ use crate::{erasure, secrets};
 
 const CONTROLLERS: &str = "system:kube-controller-manager";
 /// What controllers delete of these kinds, they have also created.
-const DERIVED_KINDS: [&str; 3] = ["endpoints", "ipaddresses", "volumeattachments"];
+const DERIVED_KINDS: [&str; 2] = ["ipaddresses", "volumeattachments"];
 
 /// `now_ms` dates the writes that have no stamp.
 pub(crate) fn record(events: &[Event], keyring: &Keyring, now_ms: i64) -> Option<JournalRecord> {
@@ -84,7 +84,13 @@ fn update(key: &[u8], old: &[u8], new: &[u8]) -> Option<(HistoryAction, String)>
     };
     let starts_deletion = new.is_terminating() && !old.is_terminating();
     let action = if starts_deletion { HistoryAction::Terminating } else { HistoryAction::Changed };
-    incident.or((old.metadata != new.metadata || old.content != new.content).then_some((action, String::new())))
+    // Only the groups of custom resources, and a few others, have a dot.
+    let has_new_data = old.status != new.status
+        && keys::parse(key).is_some_and(|key| key.group.contains('.'))
+        && (old.is_status_data() || new.is_status_data());
+    incident
+        .or((old.metadata != new.metadata || old.content != new.content || has_new_data)
+            .then_some((action, String::new())))
 }
 
 fn is_routine(user: &str, action: HistoryAction, event: &Event) -> bool {
@@ -92,7 +98,7 @@ fn is_routine(user: &str, action: HistoryAction, event: &Event) -> bool {
         // The contents of a deleted namespace or CRD are what a user will look for.
         HistoryAction::Deleted if user == CONTROLLERS => {
             let parts = event.previous.as_ref().and_then(|previous| Parts::of(&previous.value));
-            parts.is_some_and(|parts| parts.metadata.contains_key("ownerReferences"))
+            parts.is_some_and(|parts| parts.metadata.contains_key("ownerReferences") || parts.is_derived_endpoints())
                 || keys::parse(&event.key).is_some_and(|key| DERIVED_KINDS.contains(&key.plural))
         }
         HistoryAction::Created | HistoryAction::Changed | HistoryAction::Terminating | HistoryAction::Deleted => {
@@ -112,20 +118,30 @@ struct Parts<'a> {
     metadata: Members<'a>,
     content: Members<'a>,
     status: &'a [u8],
+    managers: &'a [u8],
 }
 
 impl<'a> Parts<'a> {
     fn of(json: &'a [u8]) -> Option<Parts<'a>> {
         let mut content = members(json)?;
         let mut metadata = members(content.remove("metadata")?)?;
-        metadata.remove("managedFields");
+        let managers = metadata.remove("managedFields").unwrap_or_default();
         metadata.remove("generation");
         let status = content.remove("status").unwrap_or_default();
-        Some(Parts { metadata, content, status })
+        Some(Parts { metadata, content, status, managers })
     }
 
     fn status(&self) -> ObjectStatus {
         serde_json::from_slice(self.status).unwrap_or_default()
+    }
+
+    fn is_status_data(&self) -> bool {
+        serde_json::from_slice(self.managers).is_ok_and(|managers| xebec_kinds::apply::is_status_data(&managers))
+    }
+
+    fn is_derived_endpoints(&self) -> bool {
+        let labels = self.metadata.get("labels").and_then(|labels| members(labels));
+        labels.is_some_and(|labels| labels.contains_key("endpoints.kubernetes.io/managed-by"))
     }
 
     fn is_terminating(&self) -> bool {

@@ -11,7 +11,7 @@ use xebec_proto::v1::{HistoryEntry, JournalRecord, ListHistoryRequest, ListHisto
 use crate::database::{Reader, Topic};
 use crate::error::Result;
 use crate::secrets;
-use crate::viewer::Viewer;
+use crate::viewer::{Viewer, Visible};
 
 /// A page ends after this many blocks even if nothing matched, so that no filter makes one request read everything.
 const MAX_BLOCKS: usize = 1_000;
@@ -27,9 +27,9 @@ impl Query {
     pub(crate) fn run(&self, reader: &Reader, viewer: &Viewer, keyring: &Keyring) -> Result<ListHistoryResponse> {
         let newest = viewer.state.revision();
         let through = if self.request.through == 0 { newest } else { self.request.through.min(newest) };
-        let oldest = reader.last_until(self.request.since_ms.saturating_sub(1))?;
+        let oldest = self.oldest(reader)?;
         let limit = if self.request.limit == 0 { usize::MAX } else { self.request.limit as usize };
-        let mut visible_from = HashMap::new();
+        let mut visible = HashMap::new();
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut next = through;
@@ -37,7 +37,7 @@ impl Query {
             let mut records = self.next_block(reader, next)?;
             records.retain(|record| oldest < record.revision && record.revision <= next);
             next = records.first().map_or(0, |first| first.revision - 1);
-            records.retain(|record| self.matches(record, viewer, &mut visible_from));
+            records.retain(|record| self.matches(record, reader, viewer, &mut visible));
             while let Some(record) = records.pop_if(|_| entries.len() < limit && bytes < Reader::PAGE_BYTES) {
                 // A slice would keep its whole block in memory.
                 let [key, before, after] =
@@ -51,6 +51,30 @@ impl Query {
             }
         }
         Ok(ListHistoryResponse { entries, gaps: reader.gaps(next.max(oldest), through)?, next })
+    }
+
+    /// The newest revision at which an entry that the query asks for may have been dropped for lack of space.
+    pub(crate) fn dropped_through(&self, reader: &Reader, viewer: &Viewer) -> Result<Option<u64>> {
+        let oldest = self.oldest(reader)?;
+        let revisions = reader.coverage.dropped.iter().filter_map(|(prefix, dropped)| {
+            let key = format!("{prefix}any");
+            let key = ObjectKey { name: &self.target.name, ..keys::parse(key.as_bytes())? };
+            let revision = if self.request.include_routine { dropped.any } else { dropped.notable };
+            (revision > oldest && self.is_in_scope(&key) && viewer.authorize(&key).is_ok()).then_some(revision)
+        });
+        Ok(revisions.max())
+    }
+
+    /// A revision before all entries since the requested time.
+    fn oldest(&self, reader: &Reader) -> Result<u64> {
+        let time_ms = self.request.since_ms.saturating_sub(1);
+        reader.last_until(reader.disorder.around(time_ms).map_or(time_ms, |start| start.saturating_sub(1)))
+    }
+
+    fn is_in_scope(&self, key: &ObjectKey<'_>) -> bool {
+        let Target { resource, group, namespace, .. } = &self.target;
+        (resource.is_empty() || (resource == key.plural && group == key.group))
+            && (namespace.is_empty() || key.namespace == Some(namespace))
     }
 
     /// The last block up to the revision that can have a match.
@@ -77,13 +101,19 @@ impl Query {
         Ok(Some(revision))
     }
 
-    /// `visible_from` caches the permissions for each kind in each namespace.
-    fn matches(&self, record: &JournalRecord, viewer: &Viewer, visible_from: &mut HashMap<Vec<u8>, u64>) -> bool {
+    /// `visible` caches the permissions for each kind in each namespace.
+    fn matches(
+        &self,
+        record: &JournalRecord,
+        reader: &Reader,
+        viewer: &Viewer,
+        visible: &mut HashMap<Vec<u8>, Visible>,
+    ) -> bool {
         let Some(key) = keys::parse(&record.key) else { return false };
         let Query { request, target, .. } = self;
         let allows = |filter: &str, value: &str| filter.is_empty() || filter == value;
-        let is_selected = (target.resource.is_empty() || (target.resource == key.plural && target.group == key.group))
-            && allows(&target.namespace, key.namespace.unwrap_or_default())
+        let is_selected = self.is_in_scope(&key)
+            && record.time_ms >= request.since_ms
             && allows(&target.name, key.name)
             && (allows(&request.user, &record.user) || request.user == record.impersonator)
             && (request.include_routine || !record.routine);
@@ -91,8 +121,8 @@ impl Query {
             return false;
         }
         let scope = record.key[..record.key.len() - key.name.len()].to_vec();
-        let authorize = || viewer.visible_from(&ObjectKey { name: &target.name, ..key }).unwrap_or(u64::MAX);
-        *visible_from.entry(scope).or_insert_with(authorize) <= record.revision
+        let authorize = || viewer.visible(reader, &ObjectKey { name: &target.name, ..key }).unwrap_or_default();
+        visible.entry(scope).or_insert_with(authorize).contains(record.revision)
     }
 }
 

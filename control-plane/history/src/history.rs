@@ -55,7 +55,15 @@ impl History {
         if config.is_on() {
             registry.stamp_writes();
         }
-        let journal = Arc::new(Journal { location, config, feed, store, registry, database: Default::default() });
+        let journal = Arc::new(Journal {
+            location,
+            config,
+            feed,
+            store,
+            registry,
+            database: Default::default(),
+            clock: Default::default(),
+        });
         History { journal, authorizer, jobs: Arc::new(Semaphore::new(MAX_CONCURRENT_JOBS)) }
     }
 
@@ -88,22 +96,35 @@ impl History {
         if let Some(kind) = self.journal.registry.cache().catalogue().resource(&target.group, &target.resource) {
             let namespace =
                 Some(target.namespace.as_str()).filter(|namespace| !namespace.is_empty() && kind.is_namespaced());
-            viewer.visible_from(&journalled(kind, namespace, &target.name)?)?;
+            viewer.authorize(&journalled(kind, namespace, &target.name)?)?;
             let is_one = !target.name.is_empty() && namespace.is_some() == kind.is_namespaced();
             key = is_one.then(|| keys::object(kind, namespace, &target.name));
             target.namespace = namespace.unwrap_or_default().to_owned();
         }
         let query = Query { request, target, key };
         let cache = self.journal.registry.cache().clone();
-        self.read(cx.deadline, move |reader| query.run(reader, &viewer, cache.keys())).await
+        let run = move |reader: &Reader| {
+            Ok((query.run(reader, &viewer, cache.keys())?, query.dropped_through(reader, &viewer)?))
+        };
+        let (page, dropped) = self.read(cx.deadline, run).await?;
+        if let Some(revision) = dropped.filter(|revision| *revision > page.next) {
+            cx.warnings.add(format!(
+                "the history was full, so entries up to {revision} may be missing: routine ones, or those of the largest writer"
+            ));
+        }
+        Ok(page)
     }
 
     pub async fn entry(&self, cx: &RequestContext, revision: u64) -> Result<HistoryEntry, Status> {
         let viewer = self.viewer(cx).await;
-        let record = self.read(cx.deadline, move |reader| reader.record_at(revision)).await?.unwrap_or_default();
+        let find = move |reader: &Reader| {
+            let record = reader.record_at(revision)?.unwrap_or_default();
+            let visible = keys::parse(&record.key).map(|key| viewer.visible(reader, &key)).transpose()?;
+            Ok((record, visible.unwrap_or_default()))
+        };
+        let (record, visible) = self.read(cx.deadline, find).await?;
         // A refusal would reveal the object's name.
-        let visible_from = keys::parse(&record.key).and_then(|key| viewer.visible_from(&key).ok());
-        if record.revision != revision || visible_from.is_none_or(|first| revision < first) {
+        if record.revision != revision || !visible.contains(revision) {
             let message =
                 format!("the history has no entry {revision} that you may read; `xebec history` lists the entries");
             return Err(Status::new(Reason::NotFound, message));
@@ -122,18 +143,21 @@ impl History {
     ) -> Result<Listing, Status> {
         let Target { kind, namespace, name, .. } = target;
         let viewer = self.viewer(cx).await;
-        let visible_from = viewer.visible_from(&journalled(kind, namespace.as_deref(), name)?)?;
+        viewer.authorize(&journalled(kind, namespace.as_deref(), name)?)?;
+        let wanted = target.clone();
         let key = keys::object(kind, namespace.as_deref(), name);
         let prefix_length = key.len();
         let after = [&key, options.continue_token.as_deref().unwrap_or_default().as_bytes()].concat();
         let limit = name.is_empty().then_some(options.limit);
         let find = move |reader: &Reader| {
+            let visible =
+                viewer.visible(reader, &object_key(wanted.kind, wanted.namespace.as_deref(), &wanted.name))?;
             let past = match resolve(reader, moment, viewer.state.revision())? {
-                Ok(at) if at >= visible_from => Past { reader, state: &viewer.state, at },
+                Ok(at) if visible.contains(at) => Past { reader, state: &viewer.state, at },
                 Ok(_) => {
                     return Ok(Err(Status::new(
                         Reason::Forbidden,
-                        "your role's namespace was created after that moment",
+                        "your role's namespace was created or restored after that moment",
                     )));
                 }
                 Err(status) => return Ok(Err(status)),
@@ -251,7 +275,11 @@ fn journalled<'a>(kind: &'a Kind, namespace: Option<&'a str>, name: &'a str) -> 
     if !kind.is_stored() || !keys::has_history(&keys::prefix(kind, None)) {
         return Err(Status::bad_request(format!("the history does not record {}", kind.plural)));
     }
-    Ok(ObjectKey { group: kind.group, plural: kind.plural, namespace, name })
+    Ok(object_key(kind, namespace, name))
+}
+
+fn object_key<'a>(kind: &'a Kind, namespace: Option<&'a str>, name: &'a str) -> ObjectKey<'a> {
+    ObjectKey { group: kind.group, plural: kind.plural, namespace, name }
 }
 
 /// The store's revision at a moment.
@@ -261,6 +289,9 @@ fn resolve(reader: &Reader, moment: Moment, newest: u64) -> Result<Result<u64, S
             Err(Status::bad_request(format!("revision {revision} is in the future; the cluster is at {newest}")))
         }
         Moment::Revision(revision) => Ok(revision),
+        Moment::TimeMs(time_ms) if reader.disorder.around(time_ms).is_some() => Err(Status::expired(
+            "that time is ambiguous, because the masters' clocks differed or went back; give an entry's number instead",
+        )),
         Moment::TimeMs(time_ms) => {
             let last = reader.last_until(time_ms)?;
             let at = reader.next_after(last)?.map_or(newest, |(next, _)| newest.min(next - 1));

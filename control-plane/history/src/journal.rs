@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use redb::backends::FileBackend;
 use redb::{CompactionMode, Database};
@@ -14,6 +15,7 @@ use xebec_apiserver::registry::Registry;
 use xebec_kv::{Event, State};
 use xebec_proto::v1::{JournalChunk, JournalRecord, RevisionRange};
 
+use crate::clock::CautiousClock;
 use crate::config::HistoryConfig;
 use crate::database::{self, Reader, Writer};
 use crate::erasure::Erasures;
@@ -26,6 +28,10 @@ const FILE: &str = "journal.redb";
 /// The last journal that was damaged, or belonged to another cluster.
 const OLD_FILE: &str = "journal.redb.old";
 const CACHE_BYTES: usize = 2 << 20;
+/// A write that is dated further ahead than this comes from a master with a wrong clock.
+const MAX_LEAD_MS: i64 = 3_600_000;
+/// After this many attempts to spare the small writers, the oldest records go.
+const FAIR_ROUNDS: usize = 8;
 
 /// Where the journal is, and which cluster it belongs to.
 pub struct Location {
@@ -55,6 +61,8 @@ pub(crate) struct Journal {
     pub(crate) registry: Registry,
     /// Locked while writing. Empty until the first use, and after a failure.
     pub(crate) database: Mutex<Slot>,
+    /// Empty until the first commit.
+    pub(crate) clock: Mutex<Option<CautiousClock>>,
 }
 
 impl Journal {
@@ -145,19 +153,56 @@ impl Journal {
 
     fn commit(&self, database: &Database, state: &State, mut chunk: JournalChunk) -> Result<bool> {
         self.check_space()?;
+        let wall_ms = self.registry.now().as_millisecond();
+        let cautious_ms = self.cautious_time(database, wall_ms)?;
+        // A master whose clock has gone back corrects no other.
+        for record in
+            chunk.records.iter_mut().filter(|record| cautious_ms <= wall_ms && record.time_ms > wall_ms + MAX_LEAD_MS)
+        {
+            record.time_ms = wall_ms;
+        }
         change::order_times(&mut chunk.records);
         let erasures = Erasures::of(state);
         erasures.apply(&mut chunk.records);
         secrets::seal(self.registry.cache().keys(), state, &mut chunk.records)
             .ok_or_else(|| JournalError::Unavailable("this master has no key to encrypt Secrets with".to_owned()))?;
         let retention_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);
-        let oldest_ms = self.registry.now().as_millisecond().saturating_sub(retention_ms);
-        database::write(database, |writer| {
+        let oldest_ms = cautious_ms.min(wall_ms).saturating_sub(retention_ms);
+        let (is_added, is_full) = database::write(database, |writer| {
             let is_added = writer.add(chunk)?;
+            if is_added {
+                writer.header.clock_ms = Some(cautious_ms);
+            }
             writer.erase(&erasures)?;
-            writer.expire(self.budget(), oldest_ms)?;
-            Ok(is_added)
-        })
+            writer.expire(u64::MAX, oldest_ms)?;
+            Ok((is_added, writer.exceeds(self.budget())))
+        })?;
+        if is_full {
+            self.make_room(database)?;
+        }
+        Ok(is_added)
+    }
+
+    fn cautious_time(&self, database: &Database, wall_ms: i64) -> Result<i64> {
+        let mut slot = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
+        let clock = match &mut *slot {
+            Some(clock) => clock,
+            None => {
+                let last_ms = Reader::new(database, Erasures::default())?.last_time()?;
+                slot.insert(CautiousClock::starting_at(last_ms.unwrap_or(wall_ms), Instant::now()))
+            }
+        };
+        Ok(clock.read(wall_ms, Instant::now()))
+    }
+
+    fn make_room(&self, database: &Database) -> Result<()> {
+        let budget = self.budget();
+        for _ in 0..FAIR_ROUNDS {
+            if !database::write(database, |writer| writer.make_room(budget).map(|()| writer.exceeds(budget)))? {
+                return Ok(());
+            }
+        }
+        database::write(database, |writer| writer.expire(budget, i64::MIN))
     }
 
     fn check_space(&self) -> Result<()> {
@@ -206,7 +251,9 @@ impl Journal {
         }
         // The limit was lowered, perhaps because the disk is full.
         if is_too_large {
-            database::write(&database, |writer| writer.expire(self.budget(), i64::MIN))?;
+            if database::write(&database, |writer| Ok(writer.exceeds(self.budget())))? {
+                self.make_room(&database)?;
+            }
             database.compact(CompactionMode::Balanced)?;
         }
         Ok(database)
@@ -221,6 +268,11 @@ impl Journal {
     fn adopt(&self, Writer { header, .. }: &mut Writer<'_>) -> bool {
         let is_inherited = self.location.supersedes.contains(&header.cluster_id)
             && header.coverage.head() < self.store.state().compact_revision();
+        if is_inherited {
+            let state = self.store.state();
+            let revisions = state.range(b"/", None).map(|pair| pair.mod_revision);
+            header.coverage.restored_from = revisions.filter(|revision| *revision <= header.coverage.head()).max();
+        }
         if header.cluster_id.is_empty() || is_inherited {
             header.cluster_id.clone_from(&self.location.cluster_id);
         }

@@ -10,6 +10,7 @@
 
 // Modules in layers, lowest first: each uses only earlier groups.
 
+mod clock;
 mod config;
 mod coverage;
 mod erasure;
@@ -17,10 +18,11 @@ mod error;
 mod feed;
 mod incident;
 mod secrets;
-mod viewer;
 
 mod change;
 mod database;
+
+mod viewer;
 
 mod entries;
 mod journal;

@@ -53,7 +53,10 @@ impl Past<'_> {
     pub(crate) fn list(&self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Page> {
         let coverage = &self.reader.coverage;
         // An object that was deleted in a gap may have left no trace.
-        let is_incomplete = !coverage.covers(self.at, self.state.revision()) && !coverage.covers(ORIGIN, self.at);
+        let mut dropped = coverage.dropped.iter().filter(|(scope, _)| scope.as_bytes().starts_with(prefix));
+        let has_gap_since = !coverage.covers(self.at, self.state.revision());
+        let is_incomplete = (has_gap_since && !coverage.covers(ORIGIN, self.at))
+            || dropped.any(|(_, dropped)| has_gap_since || dropped.any > self.at);
         let mut page = Page { is_incomplete, ..Page::default() };
         let mut add = |key: &[u8], neighbours| -> Result<ControlFlow<()>> {
             page.add(key, self.look_up(key, neighbours)?);
@@ -77,29 +80,36 @@ impl Past<'_> {
         Ok(Page { has_more: flow.is_break(), ..page })
     }
 
-    fn look_up(&self, key: &[u8], Neighbours { earlier, later }: Neighbours) -> Result<Lookup> {
+    fn look_up(&self, key: &[u8], Neighbours { earlier, later, erased }: Neighbours) -> Result<Lookup> {
         let Reader { coverage, erasures, .. } = self.reader;
-        if erasures.hides(key, self.at) {
+        if erasures.hides(key, self.at) || erased > self.at {
             return Ok(Lookup::Unknown);
         }
         // A restored cluster has versions that are older than changes which it has lost.
         let last_change = earlier.map_or(0, |version| version.revision);
-        let earlier = earlier.filter(|version| coverage.covers(version.revision, self.at));
+        let earlier = earlier.filter(|version| coverage.covers_object(key, version.revision, self.at));
         if earlier.is_some_and(|version| !version.exists) {
             return Ok(Lookup::Absent);
         }
         let until = later.map_or(self.state.revision(), |version| version.revision);
         Ok(match (earlier, self.replaced(key, later)?) {
-            (_, Some((value, written))) if (last_change..=self.at).contains(&written) => Lookup::Exact(value, written),
+            (_, Some((value, written)))
+                if (last_change..=self.at).contains(&written)
+                    && coverage.proves_unchanged(key, written, self.at, until) =>
+            {
+                Lookup::Exact(value, written)
+            }
             (Some(version), _) => match self.reader.record_at(version.revision)? {
                 Some(record) if record.revision == self.at => Lookup::Exact(record.after, self.at),
                 Some(record) => Lookup::WithoutStatus(record.after),
                 None => Lookup::Unknown,
             },
-            (None, next) if coverage.covers(self.at, until) => {
+            (None, next) if coverage.covers_object(key, self.at, until) => {
                 next.map_or(Lookup::Absent, |(value, _)| Lookup::WithoutStatus(value))
             }
-            _ if coverage.covers(ORIGIN, self.at) && !erasures.hides(key, ORIGIN) => Lookup::Absent,
+            _ if coverage.covers_object(key, ORIGIN, self.at) && erased == 0 && !erasures.hides(key, ORIGIN) => {
+                Lookup::Absent
+            }
             _ => Lookup::Unknown,
         })
     }

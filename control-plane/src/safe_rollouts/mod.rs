@@ -1,65 +1,71 @@
 //! Safe rollouts, on the leader: rolls out changed ConfigMaps and Secrets, and reverts rollouts that fail.
 //!
-//! `observe` reads the cache, `plan` decides, and this loop writes. Each workload's record is a store key of its own.
-//! As an annotation, `kubectl replace` would drop it and `kubectl rollout undo` would restore an old one.
+//! `queue` says when, `observe` and `config` read, `plan` decides, and this module writes. Each workload's record is a store
+//! key of its own. As an annotation, `kubectl replace` would drop it and `kubectl rollout undo` would restore an old one.
 
+mod config;
 mod observe;
+mod ownership;
 mod plan;
+mod queue;
+#[cfg(test)]
+mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use xebec_apiserver::admission::safe_rollout;
-use xebec_apiserver::cache::{Expired, Stored, Subscription, keys};
+use xebec_apiserver::cache::Expired;
 use xebec_apiserver::encryption::KeyId;
+use xebec_apiserver::environment::rfc3339;
 use xebec_apiserver::registry::{
     DeleteOptions, Patch, PatchKind, Preconditions, Registry, RequestContext, Target, WriteOptions,
 };
 use xebec_apiserver::request::user::{SAFE_ROLLOUTS, User};
 use xebec_controllers::{EventType, ObjectEvent, ObjectRef, Resource};
-use xebec_kinds::Kind;
-use xebec_kinds::kinds::POD;
+use xebec_kinds::apply::RESTORING_MANAGER;
+use xebec_kinds::kinds::{CONFIG_MAP, DEPLOYMENT, POD, SECRET};
 use xebec_kv::{Op, Txn};
-use xebec_model::pod::Reference;
-use xebec_model::{Reason, Status, value};
+use xebec_model::meta::conditions::{self, Condition};
+use xebec_model::workloads::rollback::{HELM_WAITS, ROLLED_BACK};
+use xebec_model::{Reason, Status, Subresource, value};
 use xebec_store::Store;
 
-use self::plan::{Observed, Phase, Record};
+use self::config::ConfigReader;
+use self::plan::{Observed, Phase, Record, Step};
+use self::queue::{Queue, Tracked};
 use crate::controller_manager::{AUTHOR, Recorder, recorder};
 
-/// Also merges changes that are applied together into one rollout.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// Merges changes that are applied together into one rollout.
+const BATCH_TIME: Duration = Duration::from_millis(500);
+/// Pods are looked at this often during a rollout.
+const POD_INTERVAL: Duration = Duration::from_secs(1);
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A helm that was killed leaves its release pending for good.
+const MAX_HELM_SECONDS: i64 = 3600;
 /// Followed by the workload's UID.
 const RECORDS: &str = "/rollouts/";
-/// The field manager, and the source of events.
+/// The source of events.
 const COMPONENT: &str = "xebec-safe-rollouts";
 
 #[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 struct StoredRecord {
     /// The encryption key in the digests.
     key: Option<KeyId>,
     record: Record,
-}
-
-/// A workload that has opted in.
-struct Tracked {
-    kind: &'static Kind,
-    stored: Stored,
-    references: BTreeSet<Reference>,
-    replaced: Option<Value>,
-    /// The workload's first revision since it was last reconciled.
-    unseen_since: Option<u64>,
-    /// The revisions of the references, while there is nothing to do until one of them or the workload changes.
-    idle_at: Option<Vec<u64>>,
-    due: Instant,
+    /// Unix seconds.
+    rolled_back_at: i64,
+    /// The revision of the helm release at that time.
+    release: Option<u64>,
 }
 
 struct SafeRollouts {
@@ -77,7 +83,7 @@ pub(crate) async fn run(registry: Registry, store: Store, shutdown: Cancellation
             if let Err(error) = rollouts.lead().await {
                 tracing::debug!(%error, "safe rollouts fell behind; listing the workloads again");
             }
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(POD_INTERVAL).await;
         }
     };
     tokio::select! {
@@ -87,83 +93,49 @@ pub(crate) async fn run(registry: Registry, store: Store, shutdown: Cancellation
     }
 }
 
-fn track_changes(workloads: &mut BTreeMap<String, Tracked>, subscription: &mut Subscription) -> Result<(), Expired> {
-    while let Some(change) = subscription.try_next()? {
-        track(workloads, change.kind, change.previous(), change.current());
-    }
-    Ok(())
-}
-
-/// Updates the workloads, by UID, with one change.
-fn track(
-    workloads: &mut BTreeMap<String, Tracked>,
-    kind: &'static Kind,
-    previous: Option<&Stored>,
-    current: Option<&Stored>,
-) {
-    let known = previous.and_then(|previous| workloads.remove(&previous.object.meta().uid));
-    let Some(stored) = current else { return };
-    let meta = stored.object.meta();
-    if meta.annotations.get(safe_rollout::ANNOTATION).is_none_or(|text| text != "true")
-        || meta.deletion_timestamp.is_some()
-    {
-        return;
-    }
-    let unseen_since = known.as_ref().and_then(|known| known.unseen_since).or(Some(stored.revision));
-    let workload = stored.to_value();
-    if workload["spec"]["updateStrategy"]["type"] == "OnDelete" {
-        return;
-    }
-    let replaced =
-        previous.map(Stored::to_value).filter(observe::is_complete).map(|old| old["spec"]["template"].clone());
-    let replaced =
-        replaced.filter(|old| *old != workload["spec"]["template"]).or(known.and_then(|known| known.replaced));
-    let references = observe::references(&workload);
-    let tracked = Tracked {
-        kind,
-        stored: stored.clone(),
-        references,
-        replaced,
-        unseen_since,
-        idle_at: None,
-        due: Instant::now(),
-    };
-    workloads.insert(meta.uid.clone(), tracked);
-}
-
 impl SafeRollouts {
     async fn lead(&self) -> Result<(), Expired> {
         // A restarted master may still be replaying its log, and would take old contents for changes.
         if self.registry.read_barrier(Instant::now() + WRITE_TIMEOUT).await.is_err() {
             return Ok(());
         }
-        let mut workloads = BTreeMap::new();
-        let mut subscriptions = Vec::new();
-        for kind in safe_rollout::kinds() {
+        let mut queue = Queue::default();
+        let mut changes = stream::SelectAll::new();
+        for kind in safe_rollout::kinds().into_iter().chain([&CONFIG_MAP, &SECRET]) {
             let mut subscription = self.registry.cache().subscribe(kind, None, None)?;
-            for stored in subscription.initial() {
-                track(&mut workloads, kind, None, Some(&stored));
+            if kind.group.is_empty() {
+                subscription.take_state();
             }
-            subscriptions.push(subscription);
+            subscription.initial().iter().for_each(|stored| queue.track(kind, None, Some(stored), Instant::now()));
+            changes.push(stream::unfold(subscription, |mut all| async { Some((all.next().await, all)) }).boxed());
         }
         while self.store.leadership().borrow().is_leader {
-            self.reconcile_all(&mut workloads).await;
-            tokio::time::sleep(INTERVAL).await;
-            for subscription in &mut subscriptions {
-                track_changes(&mut workloads, subscription)?;
+            self.reconcile_due(&mut queue).await;
+            let mut wake_at = queue.next_due().unwrap_or(Instant::now() + CLEAN_UP_INTERVAL);
+            while let Ok(Some(change)) = timeout_at(wake_at, changes.next()).await {
+                let change = change?;
+                let due = Instant::now() + BATCH_TIME;
+                wake_at = wake_at.min(due);
+                match change.current().or(change.previous()).filter(|_| change.kind.group.is_empty()) {
+                    Some(content) => queue.wake_readers(content, wake_at),
+                    None => queue.track(change.kind, change.previous(), change.current(), wake_at),
+                }
             }
         }
         Ok(())
     }
 
-    async fn reconcile_all(&self, workloads: &mut BTreeMap<String, Tracked>) {
-        for tracked in workloads.values_mut().filter(|tracked| tracked.due <= Instant::now()) {
-            if let Err(status) = self.reconcile(tracked).await
-                && ![Reason::Conflict, Reason::NotFound].contains(&status.reason)
-            {
-                tracked.due = Instant::now() + RETRY_DELAY;
-                self.report(tracked, "SafeRolloutBlocked", status.message);
-            }
+    async fn reconcile_due(&self, Queue(workloads): &mut Queue) {
+        for tracked in workloads.values_mut().filter(|tracked| tracked.due.is_some_and(|due| due <= Instant::now())) {
+            let delay = match self.reconcile(tracked).await {
+                Ok(delay) => delay,
+                Err(status) if [Reason::Conflict, Reason::NotFound].contains(&status.reason) => Some(BATCH_TIME),
+                Err(status) => {
+                    self.report(tracked, "SafeRolloutBlocked", status.message);
+                    Some(RETRY_DELAY)
+                }
+            };
+            tracked.due = delay.map(|delay| Instant::now() + delay);
         }
         let is_unused = |key: &Bytes| !workloads.contains_key(&*String::from_utf8_lossy(&key[RECORDS.len()..]));
         let unused: Vec<Bytes> =
@@ -175,68 +147,67 @@ impl SafeRollouts {
         }
     }
 
-    async fn reconcile(&self, tracked: &mut Tracked) -> Result<(), Status> {
+    /// Returns when to look again even if nothing changes.
+    async fn reconcile(&self, tracked: &mut Tracked) -> Result<Option<Duration>, Status> {
         let cache = self.registry.cache();
-        let used: Vec<_> =
-            tracked.references.iter().map(|used| observe::referenced(cache, &tracked.stored, used)).collect();
-        let revisions: Vec<u64> = used.iter().flatten().map(|stored| stored.revision).collect();
-        if tracked.idle_at.as_ref() == Some(&revisions) || !cache.keys().missing().is_empty() {
-            return Ok(());
+        if !cache.keys().missing().is_empty() {
+            return Ok(Some(POD_INTERVAL));
         }
         let key = Bytes::from(format!("{RECORDS}{}", tracked.stored.object.meta().uid));
         let saved = self.store.state().get(&key).map(|pair| pair.value).unwrap_or_default();
         let mut stored: StoredRecord = serde_json::from_slice(&saved).unwrap_or_default();
-        let secret = self.digest_key(&mut stored);
-        let workload = tracked.stored.to_value();
-        self.release_fields(tracked, &workload).await;
-        let template = workload["spec"]["template"].clone();
+        let mut workload = tracked.stored.to_value();
         let now = self.registry.now().as_second();
-        let names = tracked.references.iter().map(|reference| format!("{} {}", reference.to.kind(), reference.name));
-        let contents = used.iter().map(|found| {
-            found
-                .as_ref()
-                .map(|found| observe::content(found, &secret, self.is_updated_after(found, tracked.unseen_since)))
-                .unwrap_or_default()
-        });
-        let observed = Observed {
-            failure: stored
-                .record
-                .rolling_since(&template)
-                .and_then(|since| observe::failure(cache, &workload, since, now)),
-            template,
-            replaced: tracked.replaced.clone(),
-            config: names.zip(contents).collect(),
-            is_complete: observe::is_complete(&workload),
-            now,
-        };
-        let step = plan::next(stored.record, &observed);
-        let phase = step.record.phase;
-        if let Some(template) = step.template {
-            self.set_template(tracked, template).await?;
+        let helm_waits = workload["metadata"]["annotations"][HELM_WAITS].is_string();
+        if helm_waits && now > stored.rolled_back_at + 2 && stored.record.has_template(&workload["spec"]["template"]) {
+            // The controller has had time, but does not say so.
+            workload["status"]["observedGeneration"] = workload["metadata"]["generation"].clone();
+        }
+        let is_marked = workload["metadata"]["annotations"][ROLLED_BACK].is_string();
+        stored.record.has_lost_edit &= is_marked;
+        let observed = self.observe(tracked, &workload, &mut stored, now);
+        let step = plan::next(std::mem::take(&mut stored.record), &observed);
+        let release = (is_marked || helm_waits || step.rollback.is_some())
+            .then(|| observe::helm_release(cache, &workload))
+            .flatten();
+        let wanted = after_step(&workload, &step, &mut stored, release, now);
+        if wanted != workload {
+            self.update(tracked, wanted, step.rollback.as_deref()).await?;
         } else if step.record.is_recovering() {
             self.delete_pods(observe::blocking_pods(cache, &workload)).await?;
         }
         if let Some((reason, message)) = step.event {
             self.report(tracked, reason, message);
         }
-        let value =
-            serde_json::to_vec(&StoredRecord { key: stored.key, record: step.record }).map_err(Status::internal)?;
+        let is_idle = matches!(step.record.phase, Phase::Settled | Phase::Stuck) && !helm_waits;
+        let value = serde_json::to_vec(&StoredRecord { record: step.record, ..stored }).map_err(Status::internal)?;
         if value != saved {
             self.write(Op::Put { key, value: value.into(), lease: 0 }).await?;
         }
         tracked.replaced = None;
         tracked.unseen_since = None;
-        tracked.idle_at = matches!(phase, Phase::Settled | Phase::Stuck).then_some(revisions);
-        Ok(())
+        Ok((!is_idle).then_some(POD_INTERVAL))
     }
 
-    /// A change can come before the first look at an object, when there is no digest to compare yet.
-    fn is_updated_after(&self, content: &Stored, revision: Option<u64>) -> bool {
-        let meta = content.object.meta();
-        let key =
-            xebec_kinds::resolve(&meta.kind).map(|kind| keys::object(kind, meta.namespace.as_deref(), &meta.name));
-        let earlier = key.zip(revision).and_then(|(key, revision)| self.store.state().get_at(&key, revision).ok()?);
-        earlier.is_some_and(|earlier| earlier.mod_revision < content.revision)
+    fn observe(&self, tracked: &Tracked, workload: &Value, stored: &mut StoredRecord, now: i64) -> Observed {
+        let cache = self.registry.cache();
+        let reader = ConfigReader {
+            state: &self.store.state(),
+            keyring: cache.keys(),
+            secret: self.digest_key(stored),
+            namespace: workload["metadata"]["namespace"].as_str(),
+            known: &stored.record.digests,
+            unseen_since: tracked.unseen_since,
+        };
+        let current = observe::version(workload);
+        let since = stored.record.rolling_since(&current.template);
+        Observed {
+            current,
+            replaced: tracked.replaced.clone(),
+            config: tracked.references.iter().map(|(reference, keys)| reader.read(reference, keys)).collect(),
+            failure: since.and_then(|since| observe::failure(cache, workload, since, now)),
+            now,
+        }
     }
 
     /// A master that joined after a rotation may lack the record's key. It starts over with another.
@@ -249,34 +220,39 @@ impl SafeRollouts {
         key.map(|key| key.reveal()).unwrap_or_default()
     }
 
-    async fn set_template(&self, tracked: &Tracked, template: Value) -> Result<(), Status> {
-        let body = json!([
-            {"op": "add", "path": "/metadata/resourceVersion", "value": tracked.stored.revision.to_string()},
-            {"op": "replace", "path": "/spec/template", "value": template},
-        ]);
-        let written = self.patch(tracked, body).await?;
-        self.release_fields(tracked, &written.to_value()).await;
-        Ok(())
-    }
-
-    /// Otherwise the server-side apply that brings the fix would conflict with the rollback. If another write comes
-    /// first, the reconcile that follows it tries again.
-    async fn release_fields(&self, tracked: &Tracked, workload: &Value) {
-        let managers = value::list(workload, "/metadata/managedFields");
-        let Some(index) = managers.iter().position(|entry| entry["manager"] == COMPONENT) else { return };
-        let path = format!("/metadata/managedFields/{index}");
-        let body = json!([{"op": "test", "path": format!("{path}/manager"), "value": COMPONENT}, {"op": "remove", "path": path}]);
-        if let Err(status) = self.patch(tracked, body).await {
-            tracing::debug!(error = status.message, "failed to release the fields of a safe rollout");
-        }
-    }
-
-    async fn patch(&self, Tracked { kind, stored, .. }: &Tracked, body: Value) -> Result<Stored, Status> {
+    /// Fails if the workload has changed since it was read.
+    async fn update(
+        &self,
+        Tracked { kind, stored, .. }: &Tracked,
+        mut wanted: Value,
+        failure: Option<&str>,
+    ) -> Result<(), Status> {
         let meta = stored.object.meta();
         let target = Target::new(kind, meta.namespace.as_deref(), &meta.name);
-        self.registry
-            .patch(&context(), &target, &Patch { kind: PatchKind::Json, body }, &WriteOptions::by(COMPONENT))
-            .await
+        let write = async |target: &Target, wanted: &Value, paths: [&str; 2]| {
+            let body = paths.iter().map(|path| json!({"op": "add", "path": path, "value": wanted.pointer(path)}));
+            let options = WriteOptions::by(RESTORING_MANAGER);
+            self.registry
+                .patch(&context(), target, &Patch { kind: PatchKind::Json, body: body.collect() }, &options)
+                .await
+        };
+        // This is the only failure that a waiting `kubectl rollout status` understands.
+        if let Some(message) = failure.filter(|_| **kind == DEPLOYMENT) {
+            let condition = Condition {
+                condition_type: "Progressing",
+                status: "False",
+                reason: "ProgressDeadlineExceeded",
+                message,
+            };
+            conditions::set(&mut wanted, condition, &rfc3339(self.registry.now()));
+            let status = target.clone().subresource(Subresource::Status);
+            match write(&status, &wanted, ["/metadata/resourceVersion", "/status/conditions"]).await {
+                Ok(written) => wanted["metadata"]["resourceVersion"] = written.revision.to_string().into(),
+                Err(status) if status.reason == Reason::Conflict => return Err(status),
+                Err(status) => tracing::warn!(error = status.message, "cannot mark a rollout as failed"),
+            }
+        }
+        write(&target, &wanted, ["/metadata", "/spec/template"]).await.map(drop)
     }
 
     async fn delete_pods(&self, pods: Vec<Value>) -> Result<(), Status> {
@@ -313,4 +289,40 @@ impl SafeRollouts {
 
 fn context() -> RequestContext {
     RequestContext::new(Arc::new(User::new(SAFE_ROLLOUTS, [])), Instant::now() + WRITE_TIMEOUT)
+}
+
+/// Returns the workload as the step leaves it, with the marks of a rollback. `release` is that of `observe::helm_release`.
+fn after_step(
+    workload: &Value,
+    step: &Step,
+    stored: &mut StoredRecord,
+    release: Option<(u64, bool)>,
+    now: i64,
+) -> Value {
+    let mut wanted = workload.clone();
+    let (revision, is_pending) = release.unzip();
+    if let Some(template) = &step.template {
+        wanted["spec"]["template"] = template.clone();
+    }
+    if let Some(cause) = &step.rollback {
+        if step.record.has_lost_edit {
+            ownership::restore(&mut wanted, step.record.healthy_source.as_ref());
+        }
+        wanted["metadata"]["annotations"][ROLLED_BACK] = cause.as_str().into();
+        wanted["metadata"]["annotations"][HELM_WAITS] = "true".into();
+        stored.rolled_back_at = now;
+        stored.release = revision;
+    }
+    // helm sends no request for an object that already is as it should be.
+    let is_repaired = step.is_retry || (step.record.has_lost_edit && revision > stored.release);
+    let helm_waits =
+        is_pending == Some(true) && revision == stored.release && now - stored.rolled_back_at < MAX_HELM_SECONDS;
+    if let Some(annotations) = wanted["metadata"]["annotations"].as_object_mut() {
+        annotations.retain(|name, _| match name.as_str() {
+            ROLLED_BACK => !is_repaired,
+            HELM_WAITS => !is_repaired && helm_waits,
+            _ => true,
+        });
+    }
+    wanted
 }

@@ -1,19 +1,16 @@
 //! Reads from the watch cache how a workload's rollout is going.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use xebec_apiserver::admission::safe_rollout;
 use xebec_apiserver::cache::{Cache, Selection, Stored};
-use xebec_kinds::kinds::{CONFIG_MAP, POD, REPLICA_SET, SECRET};
+use xebec_kinds::kinds::{POD, REPLICA_SET, SECRET};
 use xebec_kinds::{FieldSelector, Kind};
 use xebec_model::meta::conditions;
-use xebec_model::pod::{self, Reference, Referent};
 use xebec_model::{LabelSelector, value};
 
-use super::plan::Content;
+use super::ownership;
+use super::plan::{Failure, Version};
 
 /// Applications often crash once or twice while a dependency starts.
 const MAX_RESTARTS: i64 = 3;
@@ -31,54 +28,61 @@ const HASH_LABEL: &str = "pod-template-hash";
 /// Leaves room for the advice within an Event's kilobyte.
 const MAX_MESSAGE_BYTES: usize = 300;
 
-/// The ConfigMaps and Secrets that the containers read.
-pub(super) fn references(workload: &Value) -> BTreeSet<Reference> {
-    let mut spec = pod::decode_spec(&workload["spec"]["template"]["spec"]).unwrap_or_default();
-    spec.image_pull_secrets = None;
-    let mut references = pod::references::of("", &spec);
-    references.retain(|reference| reference.to.is_content());
-    references
-}
-
-pub(super) fn referenced(cache: &Cache, workload: &Stored, reference: &Reference) -> Option<Stored> {
-    let kind = if reference.to == Referent::Secret { &SECRET } else { &CONFIG_MAP };
-    cache.get(kind, workload.object.meta().namespace.as_deref(), &reference.name)
-}
-
-/// The digest is stored unencrypted, so `key` keeps a backup from confirming a guessed Secret.
-pub(super) fn content(stored: &Stored, key: &str, is_newer: bool) -> Content {
-    let [data, binary] = ["data", "binaryData"].map(|name| stored.object.member(name).unwrap_or(b"{}"));
-    let digest = Sha256::new().chain_update(key).chain_update(data).chain_update(binary).finalize();
-    Content { digest: xebec_proto::token::hex(&digest[..16]), revision: stored.revision, is_newer }
-}
-
 fn is_observed(workload: &Value) -> bool {
     workload["status"]["observedGeneration"] == workload["metadata"]["generation"]
 }
 
-/// Whether there are pods, and all are available and have the current template.
-pub(super) fn is_complete(workload: &Value) -> bool {
+pub(super) fn version(workload: &Value) -> Version {
     let status = &workload["status"];
     let (desired, counts) = if workload["kind"] == "DaemonSet" {
         (&status["desiredNumberScheduled"], ["currentNumberScheduled", "updatedNumberScheduled", "numberAvailable"])
     } else {
         (&workload["spec"]["replicas"], ["replicas", "updatedReplicas", "availableReplicas"])
     };
-    is_observed(workload) && desired.as_i64() > Some(0) && counts.iter().all(|count| status[count] == *desired)
+    let [all, updated, available] = counts.map(|count| status[count].as_i64().unwrap_or_default());
+    Version {
+        template: workload["spec"]["template"].clone(),
+        source: ownership::source(workload),
+        desired: desired.as_i64().unwrap_or_default(),
+        available,
+        is_alone: is_observed(workload) && all == updated,
+    }
+}
+
+/// The newest revision of the workload's helm release, and whether helm is still upgrading to it.
+pub(super) fn helm_release(cache: &Cache, workload: &Value) -> Option<(u64, bool)> {
+    let annotations = &workload["metadata"]["annotations"];
+    let name = annotations["meta.helm.sh/release-name"].as_str()?;
+    let secrets = cache.list(&SECRET, Some(annotations["meta.helm.sh/release-namespace"].as_str()?));
+    let revision = |secret: &Stored| {
+        let label = |key| secret.object.meta().labels.get(key).map(String::as_str);
+        let number = label("version").filter(|_| label("owner") == Some("helm") && label("name") == Some(name))?;
+        Some((number.parse().ok()?, label("status") == Some("pending-upgrade")))
+    };
+    secrets.iter().filter_map(revision).max()
 }
 
 /// Why the rollout that began at `since` will not finish.
-pub(super) fn failure(cache: &Cache, workload: &Value, since: i64, now: i64) -> Option<String> {
+pub(super) fn failure(cache: &Cache, workload: &Value, since: i64, now: i64) -> Option<Failure> {
     if workload["spec"]["paused"] == true {
         return None;
     }
     let timeout = i64::try_from(safe_rollout::timeout(workload).as_secs()).unwrap_or(i64::MAX);
     let (label, current) = template_label(cache, workload)?;
     let pods = unready_pods(cache, workload);
-    let mut new_pods = pods.iter().filter(|pod| pod["metadata"]["labels"][label] == current);
+    let new_pods = pods.iter().filter(|pod| pod["metadata"]["labels"][label] == current);
+    let failure = |pod| pod_failure(pod, timeout, since, now);
+    if let Some(cause) = new_pods.clone().filter(|pod| pod["spec"]["nodeName"].is_string()).find_map(failure) {
+        return Some(Failure { cause, lacks_only_room: false });
+    }
     let refused = conditions::find(workload, "ReplicaFailure").filter(|_| now - since >= timeout);
     let refused = refused.map(|condition| format!("pods cannot be created{}", detail(condition)));
-    new_pods.find_map(|pod| pod_failure(pod, timeout, since, now)).or(refused)
+    let cause = new_pods.into_iter().find_map(failure).or(refused)?;
+    let is_new_and_ready = |pod: &Stored| {
+        pod.object.meta().labels.get(label).is_some_and(|text| current == *text)
+            && pod.object.pod().is_some_and(|info| info.ready)
+    };
+    Some(Failure { cause, lacks_only_room: selected(cache, &POD, workload).iter().any(is_new_and_ready) })
 }
 
 /// The broken pods of another template, which a StatefulSet would wait for forever.

@@ -6,31 +6,61 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Its change in the pod template starts the rollout. A revision, because a hash would allow guessing a Secret.
-const CONFIG_ANNOTATION: &str = "xebec.dev/config-revision";
+pub(super) const CONFIG_ANNOTATION: &str = "xebec.dev/config-revision";
 pub(super) const CONFIG_CHANGED: &str = "ConfigChanged";
 /// A pod without a readiness probe is ready for a moment before it crashes.
-const STABLE_SECONDS: i64 = 10;
+pub(super) const STABLE_SECONDS: i64 = 10;
+/// No undo is advised for more edits of one object.
+pub(super) const MAX_EDITS: usize = 10;
 
-/// A ConfigMap or Secret.
+/// What the pods read of a ConfigMap or Secret.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Content {
     /// Empty if the object does not exist.
     pub(super) digest: String,
     pub(super) revision: u64,
-    /// Whether the object was updated after the workload began to use it, or opted in.
-    pub(super) is_newer: bool,
+    /// The digest at the last look, or when the workload began to read this.
+    pub(super) previous: String,
+    /// The revisions that led from there to here, if all are known.
+    pub(super) edits: Option<Vec<u64>>,
+}
+
+/// A workload at one moment.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Version {
+    pub(super) template: Value,
+    pub(super) source: Source,
+    pub(super) desired: i64,
+    pub(super) available: i64,
+    /// Whether all pods have this template.
+    pub(super) is_alone: bool,
+}
+
+/// Who has specified a template.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Source {
+    /// Its part of `managedFields`.
+    pub(super) owners: Value,
+    /// Its part of kubectl's last applied configuration.
+    pub(super) applied: Value,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub(super) cause: String,
+    /// Some new pods are ready, and the others only find no node or quota.
+    pub(super) lacks_only_room: bool,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Observed {
-    pub(super) template: Value,
-    /// The template before the last change, if all its pods were available then.
-    pub(super) replaced: Option<Value>,
-    /// What the template uses, by names such as `ConfigMap settings`.
+    pub(super) current: Version,
+    /// The last version that served alone, if it was replaced since the last look.
+    pub(super) replaced: Option<Version>,
+    /// By names such as `ConfigMap settings`. The keys follow a colon, unless all are read.
     pub(super) config: BTreeMap<String, Content>,
-    pub(super) is_complete: bool,
     /// Why the pods of the template will not become ready.
-    pub(super) failure: Option<String>,
+    pub(super) failure: Option<Failure>,
     /// Unix seconds.
     pub(super) now: i64,
 }
@@ -41,13 +71,26 @@ pub(super) struct Observed {
 pub(super) struct Record {
     template: Value,
     pub(super) digests: BTreeMap<String, String>,
-    /// The last template whose pods were all available.
+    /// The last template that served.
     healthy: Option<Value>,
+    pub(super) healthy_source: Option<Source>,
+    /// How many pods were available before the rollout. No new version owes more.
+    capacity: Option<i64>,
     /// The revisions of the changes to ConfigMaps and Secrets that no healthy rollout has followed.
     changes: BTreeMap<String, u64>,
+    ways_back: BTreeMap<String, WayBack>,
     /// The last template that was rolled back.
     reverted: Option<Value>,
+    /// Whether an edit of the template was taken back, so that no change of configuration is the repair.
+    pub(super) has_lost_edit: bool,
     pub(super) phase: Phase,
+}
+
+/// The content that has worked, and the history entries to undo for it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct WayBack {
+    digest: String,
+    edits: Option<Vec<u64>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -65,70 +108,62 @@ pub(super) enum Phase {
 }
 
 /// The template is written before the record. If the leader fails in between, its successor takes no step twice.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct Step {
     pub(super) record: Record,
     pub(super) template: Option<Value>,
     /// A reason and a message.
     pub(super) event: Option<(&'static str, String)>,
+    /// The cause, if this step is a rollback.
+    pub(super) rollback: Option<String>,
+    /// Whether the user has made a new attempt, which outdates an earlier rollback.
+    pub(super) is_retry: bool,
 }
 
 pub(super) fn next(mut record: Record, observed: &Observed) -> Step {
-    let rolling = Phase::Rolling { since: observed.now, complete_since: None };
-    if record.template != observed.template {
-        let is_first = record.template.is_null();
-        if let Some(replaced) =
-            observed.replaced.as_ref().filter(|replaced| Some(*replaced) != record.reverted.as_ref())
-        {
-            record.mark_healthy(replaced);
-        }
-        record.template = observed.template.clone();
-        record.phase = rolling;
-        if is_first && observed.is_complete && record.healthy.is_none() {
-            record.mark_healthy(&observed.template);
-        }
+    let current = &observed.current;
+    let is_edited = record.template != current.template;
+    let is_retry = is_edited && record.healthy.as_ref() != Some(&current.template);
+    if is_edited {
+        record.begin_edit(observed);
+    }
+    let serves = record.is_served_by(current);
+    let has_new_config = observed.config.values().any(Content::is_changed);
+    if serves && (has_new_config || record.phase == Phase::Settled) {
+        record.mark_healthy(current);
     }
     let changed = record.compare(&observed.config);
     if let Some(revision) = changed.values().max() {
-        if observed.is_complete {
-            record.mark_healthy(&observed.template);
-        }
         record.template["metadata"]["annotations"][CONFIG_ANNOTATION] = revision.to_string().into();
-        record.phase = rolling;
-        let message = format!("Rolling out the change of {}", names(&changed));
-        record.changes.extend(changed);
-        return Step { template: Some(record.template.clone()), record, event: Some((CONFIG_CHANGED, message)) };
+        record.begin(Some(current), observed);
+        let event = Some((CONFIG_CHANGED, format!("Rolling out the change of {}", names(&changed))));
+        let template = Some(record.template.clone());
+        return Step { template, event, is_retry: !record.has_lost_edit, record, rollback: None };
     }
-    match (record.phase, &observed.failure) {
-        (Phase::Rolling { complete_since: Some(since), .. }, _)
-            if observed.is_complete && observed.now - since >= STABLE_SECONDS =>
-        {
-            record.mark_healthy(&observed.template);
+    let is_excused = |failure: &Failure| failure.lacks_only_room && record.has_enough(current);
+    match (record.phase, observed.failure.as_ref().filter(|failure| !serves && !is_excused(failure))) {
+        (Phase::Rolling { complete_since: Some(since), .. }, _) if serves && observed.now - since >= STABLE_SECONDS => {
+            record.mark_healthy(current);
         }
-        (Phase::Rolling { .. }, Some(cause)) if !observed.is_complete => return fail(record, cause),
+        (Phase::Rolling { .. }, Some(failure)) => return fail(record, &failure.cause, observed),
         (Phase::Rolling { since, complete_since }, _) => {
-            let complete_since = observed.is_complete.then(|| complete_since.unwrap_or(observed.now));
+            let complete_since = serves.then(|| complete_since.unwrap_or(observed.now));
             record.phase = Phase::Rolling { since, complete_since };
         }
-        (Phase::Reverting | Phase::Stuck, _) if observed.is_complete => record.phase = Phase::Settled,
+        (Phase::Reverting, _) if serves => record.phase = Phase::Settled,
+        (Phase::Stuck, _) if serves => {
+            record.phase = Phase::Rolling { since: observed.now, complete_since: Some(observed.now) };
+        }
         _ => {}
     }
-    Step { record, template: None, event: None }
+    Step { record, is_retry, ..Step::default() }
 }
 
-fn fail(mut record: Record, cause: &str) -> Step {
-    let mut entries: Vec<u64> = record.changes.values().copied().collect();
-    entries.sort_unstable();
-    let undo: String = entries.iter().rev().map(|entry| format!(" {entry}")).collect();
-    let advice = if entries.is_empty() {
-        String::new()
-    } else {
-        format!(". {} changed before it; to revert that: xebec undo{undo}", names(&record.changes))
-    };
+fn fail(mut record: Record, cause: &str, observed: &Observed) -> Step {
     let stuck = |record: Record, reason: &str| Step {
+        event: Some(("RolloutFailed", format!("Not rolled back, because {reason}: {cause}{}", record.advice()))),
         record: Record { phase: Phase::Stuck, ..record },
-        template: None,
-        event: Some(("RolloutFailed", format!("Not rolled back, because {reason}: {cause}{advice}"))),
+        ..Step::default()
     };
     let Some(healthy) = record.healthy.clone().filter(|healthy| *healthy != record.template) else {
         return stuck(record, "no other template is known to work");
@@ -137,14 +172,36 @@ fn fail(mut record: Record, cause: &str) -> Step {
     if record.reverted.as_ref() == Some(&record.template) {
         return stuck(record, "this template was already rolled back once");
     }
-    record.reverted = Some(std::mem::replace(&mut record.template, healthy.clone()));
+    let failed = std::mem::replace(&mut record.template, healthy.clone());
+    let mut reconfigured = healthy.clone();
+    if let Some(revision) = failed["metadata"]["annotations"].get(CONFIG_ANNOTATION) {
+        reconfigured["metadata"]["annotations"][CONFIG_ANNOTATION] = revision.clone();
+    }
+    let is_edit = reconfigured != failed;
+    record.has_lost_edit |= is_edit;
+    record.reverted = Some(failed);
     record.phase = Phase::Reverting;
-    let event = if entries.is_empty() {
+    let mut cause = cause.to_owned();
+    if is_edit && reconfigured != healthy && !record.changes.is_empty() {
+        // The configuration may be innocent, so it gets a rollout of its own.
+        record.template = reconfigured;
+        record.begin(None, observed);
+    } else {
+        cause += &record.advice();
+    }
+    let event = if is_edit {
         ("RolledBack", format!("Went back to the last healthy template: {cause}"))
     } else {
-        ("RolloutStopped", format!("Stopped the rollout and kept the remaining old pods: {cause}{advice}"))
+        ("RolloutStopped", format!("Stopped the rollout and kept the remaining old pods: {cause}"))
     };
-    Step { record, template: Some(healthy), event: Some(event) }
+    Step { template: Some(record.template.clone()), record, event: Some(event), rollback: Some(cause), is_retry: false }
+}
+
+impl Content {
+    /// A deletion starts no rollout.
+    fn is_changed(&self) -> bool {
+        !self.digest.is_empty() && self.digest != self.previous
+    }
 }
 
 impl Record {
@@ -159,130 +216,92 @@ impl Record {
         (self.template == *template).then_some(since)
     }
 
-    fn mark_healthy(&mut self, template: &Value) {
+    pub(super) fn has_template(&self, template: &Value) -> bool {
+        self.template == *template
+    }
+
+    fn has_enough(&self, version: &Version) -> bool {
+        version.available >= self.capacity.unwrap_or_default().min(version.desired).max(1)
+    }
+
+    fn is_served_by(&self, version: &Version) -> bool {
+        version.is_alone && self.has_enough(version)
+    }
+
+    fn begin_edit(&mut self, observed: &Observed) {
+        let is_first = self.template.is_null();
+        if let Some(replaced) = &observed.replaced
+            && (self.healthy.is_none() || self.is_served_by(replaced))
+        {
+            self.mark_healthy(replaced);
+        }
+        self.template = observed.current.template.clone();
+        self.has_lost_edit = false;
+        self.begin(observed.replaced.as_ref(), observed);
+        if is_first && self.healthy.is_none() && self.is_served_by(&observed.current) {
+            self.mark_healthy(&observed.current);
+        }
+    }
+
+    fn begin(&mut self, before: Option<&Version>, observed: &Observed) {
+        if self.phase == Phase::Settled {
+            let available = before.map(|before| before.available).filter(|count| *count > 0);
+            self.capacity = available.or(Some(observed.current.desired));
+        }
+        self.phase = Phase::Rolling { since: observed.now, complete_since: None };
+    }
+
+    fn mark_healthy(&mut self, version: &Version) {
         // The old pods of a stopped rollout prove nothing about the configuration.
-        if self.healthy.as_ref() != Some(template) {
+        if self.healthy.as_ref() != Some(&version.template) {
             self.changes.clear();
+            self.ways_back.clear();
             self.reverted = None;
         }
-        self.healthy = Some(template.clone());
+        self.healthy = Some(version.template.clone());
+        self.healthy_source = Some(version.source.clone());
         self.phase = Phase::Settled;
     }
 
-    /// Remembers the digests, and returns the revisions of what has changed. A deletion starts no rollout.
+    /// Remembers the digests, and returns the revisions of what has changed.
     fn compare(&mut self, config: &BTreeMap<String, Content>) -> BTreeMap<String, u64> {
-        self.digests.retain(|name, _| config.contains_key(name));
+        self.digests = config.iter().map(|(name, content)| (name.clone(), content.previous.clone())).collect();
         self.changes.retain(|name, _| config.contains_key(name));
         let mut changed = BTreeMap::new();
-        for (name, content) in config {
-            let known = self
-                .digests
-                .entry(name.clone())
-                .or_insert_with(|| if content.is_newer { String::new() } else { content.digest.clone() });
-            if !content.digest.is_empty() && *known != content.digest {
-                known.clone_from(&content.digest);
-                changed.insert(name.clone(), content.revision);
+        for (name, content) in config.iter().filter(|(_, content)| content.is_changed()) {
+            self.digests.insert(name.clone(), content.digest.clone());
+            changed.insert(name.clone(), content.revision);
+            if self.changes.insert(name.clone(), content.revision).is_none() {
+                self.ways_back
+                    .insert(name.clone(), WayBack { digest: content.previous.clone(), edits: Some(Vec::new()) });
+            }
+            let Some(way) = self.ways_back.get_mut(name) else { continue };
+            let edits = way.edits.take().zip(content.edits.clone()).map(|(earlier, later)| [earlier, later].concat());
+            way.edits = edits.filter(|edits| edits.len() <= MAX_EDITS);
+            if way.digest == content.digest {
+                self.changes.remove(name);
             }
         }
+        self.ways_back.retain(|name, _| self.changes.contains_key(name));
         changed
+    }
+
+    /// Names an undo only if it brings back all of the configuration that worked.
+    fn advice(&self) -> String {
+        let edits: Option<Vec<_>> = self.changes.keys().map(|name| self.ways_back.get(name)?.edits.clone()).collect();
+        let Some(mut entries) = edits.map(|edits| edits.concat()) else {
+            return format!(". {} changed before it; see xebec history", names(&self.changes));
+        };
+        entries.sort_unstable();
+        let undo: String = entries.iter().rev().map(|entry| format!(" {entry}")).collect();
+        if undo.is_empty() {
+            undo
+        } else {
+            format!(". {} changed before it; to revert that: xebec undo{undo}", names(&self.changes))
+        }
     }
 }
 
 fn names(changes: &BTreeMap<String, u64>) -> String {
-    changes.keys().cloned().collect::<Vec<_>>().join(" and ")
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    struct Workload {
-        record: Record,
-        observed: Observed,
-    }
-
-    impl Workload {
-        fn healthy() -> Workload {
-            let observed = Observed { template: json!({"spec": "good"}), is_complete: true, ..Observed::default() };
-            let mut workload = Workload { record: Record::default(), observed };
-            assert_eq!(workload.configure("first", 5), "");
-            workload
-        }
-
-        fn step(&mut self) -> String {
-            let step = next(self.record.clone(), &self.observed);
-            self.record = step.record;
-            if let Some(template) = step.template {
-                self.observed = Observed { template, is_complete: false, failure: None, ..self.observed.clone() };
-            }
-            step.event.map(|(reason, message)| format!("{reason}: {message}")).unwrap_or_default()
-        }
-
-        fn configure(&mut self, digest: &str, revision: u64) -> String {
-            self.observed
-                .config
-                .insert("ConfigMap settings".into(), Content { digest: digest.into(), revision, is_newer: false });
-            self.step()
-        }
-
-        fn crash(&mut self) -> String {
-            self.observed.is_complete = false;
-            self.observed.failure = Some("it crashes".into());
-            self.step()
-        }
-    }
-
-    #[test]
-    fn broken_template_goes_back_once() {
-        let mut workload = Workload::healthy();
-        workload.observed.template = json!({"spec": "bad"});
-        assert_eq!(workload.step(), "", "briefly complete");
-        assert_eq!(workload.crash(), "RolledBack: Went back to the last healthy template: it crashes");
-        assert_eq!(workload.observed.template, json!({"spec": "good"}));
-        assert_eq!(workload.crash(), "");
-        workload.observed.template = json!({"spec": "bad"});
-        assert!(workload.crash().contains("already rolled back once"));
-        assert_eq!(workload.crash(), "");
-        assert_eq!(workload.observed.template, json!({"spec": "bad"}));
-    }
-
-    #[test]
-    fn failure_after_a_stable_rollout_changes_nothing() {
-        let mut workload = Workload::healthy();
-        workload.observed.template = json!({"spec": "new"});
-        workload.step();
-        workload.observed.now += STABLE_SECONDS;
-        workload.step();
-        assert_eq!(workload.crash(), "");
-    }
-
-    #[test]
-    fn broken_configuration_stops_and_names_the_undo() {
-        let mut workload = Workload::healthy();
-        assert_eq!(
-            [workload.configure("first", 6), workload.configure("", 0), workload.configure("first", 8)],
-            [""; 3]
-        );
-        assert_eq!(workload.configure("second", 9), "ConfigChanged: Rolling out the change of ConfigMap settings");
-        assert!(
-            workload
-                .crash()
-                .ends_with("it crashes. ConfigMap settings changed before it; to revert that: xebec undo 9")
-        );
-        assert_eq!(workload.observed.template, json!({"spec": "good"}));
-        assert_eq!(workload.step(), "");
-        workload.configure("first", 12);
-        assert_eq!(workload.observed.template["metadata"]["annotations"][CONFIG_ANNOTATION], "12");
-    }
-
-    #[test]
-    fn first_rollout_goes_back_only_to_a_template_that_worked() {
-        let observed =
-            Observed { template: json!({"spec": "bad"}), failure: Some("it crashes".into()), ..Observed::default() };
-        assert_eq!(next(Record::default(), &observed).event.unwrap().0, "RolloutFailed");
-        let replaced = Some(json!({"spec": "good"}));
-        assert_eq!(next(Record::default(), &Observed { replaced: replaced.clone(), ..observed }).template, replaced);
-    }
+    changes.keys().filter_map(|name| name.split(':').next()).collect::<Vec<_>>().join(" and ")
 }

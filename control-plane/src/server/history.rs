@@ -89,7 +89,11 @@ impl HistoryTask {
             if gaps.is_empty() || (gaps == tried && tried_at.elapsed() < delay) {
                 continue;
             }
-            delay = if gaps == tried { MAX_RETRY_DELAY.min(delay * 2) } else { GAP_CHECK_INTERVAL };
+            delay = if gaps == tried {
+                xebec_backoff::next(GAP_CHECK_INTERVAL, MAX_RETRY_DELAY, delay)
+            } else {
+                GAP_CHECK_INTERVAL
+            };
             tried = gaps;
             tried_at = Instant::now();
             let status = self.store.status();

@@ -103,6 +103,7 @@ const SCENARIOS: &[Scenario] = &[
     scenario(Remaining, 2, "operations::pod_churn", operations::pod_churn::run),
     scenario(Remaining, 2, "operations::ordinary_events", operations::ordinary_events::run),
     scenario(Remaining, 2, "operations::safe_rollouts", operations::safe_rollouts::run),
+    scenario(Remaining, 2, "operations::failed_pipelines", operations::failed_pipelines::run),
     scenario(Core, 2, "failures::worker_lost", failures::worker_lost::run),
     scenario(Remaining, 2, "failures::database_outage::short", failures::database_outage::short),
     scenario(Long, 2, "failures::database_outage::long", failures::database_outage::long),

@@ -27,6 +27,7 @@ mod merge;
 mod owned;
 mod path_set;
 mod prune;
+mod restore;
 mod system;
 mod type_ref;
 
@@ -42,6 +43,7 @@ pub use merge::merge;
 pub use owned::{Malformed, owned};
 pub use path_set::{Node, PathSet};
 pub use prune::prune;
+pub use restore::{RESTORING_MANAGER, is_status_data, owners_without_change};
 use serde_json::Value;
 pub use type_ref::TypeRef;
 use xebec_model::field::FieldErrors;
@@ -93,8 +95,12 @@ pub fn track(kind: &Kind, old: Option<&Value>, new: &mut Value, writer: &Writer<
     let mut managed = submitted_or_stored(submitted.as_ref(), stored)?;
     let empty = Value::Object(value::Object::new());
     let change = compare(TypeRef::of_kind(kind), old.unwrap_or(&empty), new);
-    managed.disown(&change.taken, None);
     managed.disown(&change.removed, None);
+    if writer.manager == RESTORING_MANAGER {
+        put_managed_fields(new, &managed);
+        return Ok(());
+    }
+    managed.disown(&change.taken, None);
     let mut taken = change.taken;
     taken.subtract(system::unowned());
     if writer.subresource.is_none() && kind.has(Subresource::Status) {

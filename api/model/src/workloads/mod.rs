@@ -2,4 +2,5 @@
 
 pub mod cron;
 pub mod indexes;
+pub mod rollback;
 pub mod scale;

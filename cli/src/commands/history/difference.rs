@@ -27,7 +27,7 @@ pub(in crate::commands) struct Difference {
 }
 
 impl Difference {
-    pub(super) fn between(before: &Value, after: &Value) -> Vec<Difference> {
+    pub(in crate::commands) fn between(before: &Value, after: &Value) -> Vec<Difference> {
         let [mut before, mut after] = [before, after].map(without_last_applied);
         fill_maps(&mut before, &after);
         fill_maps(&mut after, &before);
@@ -55,6 +55,14 @@ impl Difference {
             (Operation::Added, _) => format!("{path} added"),
             (Operation::Removed, _) => format!("{path} removed"),
         }
+    }
+
+    pub(in crate::commands) fn new_value(&self) -> Option<String> {
+        self.after.as_ref().map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+    }
+
+    pub(in crate::commands) fn reverts(&self, other: &Difference) -> bool {
+        self.path == other.path && self.after == other.before
     }
 
     /// The key that a ConfigMap or Secret has lost.

@@ -9,6 +9,7 @@ use xebec_proto::v1::{HistoryAction, HistoryEntry, HistoryGap, JournalRecord, Li
 
 use super::difference::Difference;
 use crate::client::{Kinds, Session};
+use crate::commands::deploy::rollout::status::rollout_status;
 use crate::print;
 
 /// The number of fields that a summary names.
@@ -23,7 +24,7 @@ pub(in crate::commands) struct Timeline {
     pub(super) next: Option<u64>,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(in crate::commands) struct Entry {
     pub(in crate::commands) revision: u64,
     #[serde(serialize_with = "as_text")]
@@ -36,9 +37,12 @@ pub(in crate::commands) struct Entry {
     pub(in crate::commands) routine: bool,
     pub(super) namespace: String,
     /// Such as `deployment.apps/web`.
-    pub(super) object: String,
+    pub(in crate::commands) object: String,
     pub(in crate::commands) summary: String,
     pub(in crate::commands) changes: Vec<Difference>,
+    /// Whether it has changed a workload whose pods were all available.
+    #[serde(skip)]
+    pub(in crate::commands) was_rolled_out: bool,
 }
 
 #[derive(Serialize)]
@@ -78,8 +82,12 @@ impl Entry {
         let target = entry.target.unwrap_or_default();
         let record = entry.record.unwrap_or_default();
         let action = record.action();
-        let [before, after] = sides(&record);
-        let changes = if action == HistoryAction::Changed { Difference::between(&before, &after) } else { Vec::new() };
+        let compared = (action == HistoryAction::Changed).then(|| sides(&record));
+        let changes = compared.as_ref().map(|[before, after]| Difference::between(before, after)).unwrap_or_default();
+        let was_rolled_out = compared.is_some_and(|[before, _]| {
+            before["spec"]["replicas"] != 0
+                && rollout_status(&target.resource, &before).is_ok_and(|(_, is_done)| is_done)
+        });
         let mut parts: Vec<String> = changes.iter().take(SUMMARY_FIELDS).map(Difference::brief).collect();
         if changes.len() > SUMMARY_FIELDS {
             parts.push(format!("and {} more", changes.len() - SUMMARY_FIELDS));
@@ -100,6 +108,7 @@ impl Entry {
             namespace: target.namespace,
             summary,
             changes,
+            was_rolled_out,
         }
     }
 

@@ -7,7 +7,7 @@ use xebec_kinds::Kind;
 use xebec_kinds::kinds::{DAEMON_SET, DEPLOYMENT, REPLICA_SET, STATEFUL_SET};
 use xebec_model::value;
 
-pub const ANNOTATION: &str = "xebec.dev/safe-rollout";
+pub const ANNOTATION: &str = xebec_model::workloads::rollback::SAFE_ROLLOUT;
 const TIMEOUT_ANNOTATION: &str = "xebec.dev/safe-rollout-timeout";
 /// The default of `progressDeadlineSeconds`, which only Deployments have.
 const DEFAULT_TIMEOUT_SECONDS: u64 = 600;

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use xebec_model::meta::conditions::{self, Condition};
+use xebec_model::workloads::rollback::{HELM_WAITS, SAFE_ROLLOUT};
 
 use crate::action::Action;
 use crate::diff::merge_diff;
@@ -12,6 +13,12 @@ use crate::time::ClockReading;
 pub(crate) fn report(entry: &Entry, current: &Value, desired: &Value) -> Option<Action> {
     let patch = json!({"status": merge_diff(current, desired)?});
     Some(Action::Patch { target: entry.exact_target(), status: true, patch })
+}
+
+/// Returns the generation to report as observed.
+pub(crate) fn observed_generation(workload: &Entry) -> i64 {
+    let is_set = |name| workload.meta().annotations.get(name).is_some_and(|text| text == "true");
+    workload.meta().generation - i64::from(is_set(HELM_WAITS) && is_set(SAFE_ROLLOUT))
 }
 
 /// Sets a counter, or removes it if zero. Stored objects omit zero counters, so an explicit zero would be patched on

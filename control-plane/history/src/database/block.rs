@@ -51,7 +51,7 @@ impl Block {
         row.map(|(id, row)| Block::decode(id.value(), row.value())).transpose()
     }
 
-    fn decode(id: u64, row: &[u8]) -> Result<Block> {
+    pub(super) fn decode(id: u64, row: &[u8]) -> Result<Block> {
         let intact = row.split_last_chunk().filter(|(data, checksum)| crc32c::crc32c(data).to_le_bytes() == **checksum);
         let encoded = intact.and_then(|(data, _)| lz4_flex::block::decompress_size_prepended(data).ok());
         match encoded.and_then(|encoded| JournalChunk::decode(Bytes::from(encoded)).ok()) {

@@ -2,6 +2,7 @@
 
 mod block;
 mod reader;
+mod shares;
 mod topic;
 mod writer;
 
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::reader::{Neighbours, Reader, Version};
 pub(crate) use self::topic::Topic;
 pub(crate) use self::writer::{Writer, write};
+use crate::clock::Disorder;
 use crate::coverage::Coverage;
 use crate::error::{JournalError, Result};
 
@@ -32,6 +34,11 @@ pub(crate) struct Header {
     bytes: u64,
     /// The revision of the newest erasure that has been carried out.
     erased_through: u64,
+    /// The `CautiousClock` at the last addition.
+    #[serde(default)]
+    pub(crate) clock_ms: Option<i64>,
+    #[serde(default)]
+    disorder: Disorder,
 }
 
 impl Header {

@@ -8,12 +8,15 @@ use xebec_proto::v1::{HistoryGap, JournalChunk, JournalRecord, RevisionRange};
 
 use super::block::Block;
 use super::{BLOCKS, HEADER, Header, IndexKey, OBJECTS, TOPICS};
+use crate::clock::Disorder;
 use crate::coverage::{Coverage, ORIGIN};
 use crate::erasure::Erasures;
 use crate::error::Result;
 
 pub(crate) struct Reader {
     pub(crate) coverage: Coverage,
+    pub(crate) disorder: Disorder,
+    clock_ms: Option<i64>,
     /// Includes those that a full disk has kept from being carried out.
     pub(crate) erasures: Erasures,
     blocks: ReadOnlyTable<u64, &'static [u8]>,
@@ -35,12 +38,17 @@ pub(crate) struct Neighbours {
     pub(crate) earlier: Option<Version>,
     /// What the first change after the revision replaced.
     pub(crate) later: Option<Version>,
+    /// The revision of an erasure, or 0. A restored cluster may not know of it.
+    pub(crate) erased: u64,
 }
 
 impl Neighbours {
     /// Rows must come in ascending order.
     fn add(&mut self, at: u64, revision: u64, (existed, exists): (bool, bool)) {
         let is_erasure = !existed && !exists;
+        if is_erasure {
+            self.erased = revision;
+        }
         if revision <= at {
             self.earlier = (!is_erasure).then_some(Version { revision, exists });
         } else if self.later.is_none() && !is_erasure {
@@ -55,13 +63,36 @@ impl Reader {
 
     pub(crate) fn new(database: &Database, erasures: Erasures) -> Result<Reader> {
         let transaction = database.begin_read()?;
+        let Header { coverage, disorder, clock_ms, .. } = Header::read(&transaction.open_table(HEADER)?)?;
         Ok(Reader {
-            coverage: Header::read(&transaction.open_table(HEADER)?)?.coverage,
+            coverage,
+            disorder,
+            clock_ms,
             erasures,
             blocks: transaction.open_table(BLOCKS)?,
             objects: transaction.open_table(OBJECTS)?,
             topics: transaction.open_table(TOPICS)?,
         })
+    }
+
+    /// When the journal was last added to.
+    pub(crate) fn last_time(&self) -> Result<Option<i64>> {
+        Ok(self.clock_ms.or(self.record_at(u64::MAX)?.map(|record| record.time_ms)))
+    }
+
+    /// The last revision up to which an object that existed at `known` has certainly not been deleted.
+    pub(crate) fn exists_through(&self, key: &[u8], known: u64) -> Result<u64> {
+        let mut through = self.coverage.within(known, u64::MAX).next().map_or(known, |part| part.through);
+        for row in self.objects.range((key, known + 1)..=(key, u64::MAX))? {
+            let (row, sides) = row?;
+            match sides.value() {
+                (false, false) => return Ok(known),
+                (true, true) => {}
+                _ => through = through.min(row.value().1 - 1),
+            }
+        }
+        let is_certain = self.coverage.covers_object(key, known, through) && !self.erasures.hides(key, known);
+        Ok(if is_certain { through } else { known })
     }
 
     /// The records of the last block that starts at or before the revision.

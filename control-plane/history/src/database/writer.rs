@@ -4,12 +4,15 @@ use redb::{Database, ReadableTable, Table};
 use xebec_proto::v1::{JournalChunk, JournalRecord};
 
 use super::block::Block;
+use super::shares::{Group, Shares};
 use super::{BLOCKS, HEADER, Header, IndexKey, OBJECTS, TOPICS, Topic};
 use crate::erasure::Erasures;
 use crate::error::Result;
 
 /// The bytes of an index row besides its name.
 const ROW_OVERHEAD: usize = 16;
+/// At most this many blocks are decoded to learn who fills the journal.
+const SAMPLES: u64 = 1024;
 
 pub(crate) struct Writer<'a> {
     pub(crate) header: Header,
@@ -48,10 +51,16 @@ impl Writer<'_> {
         if !bounded.is_sorted_by(|earlier, later| earlier < later) || !self.header.coverage.add(range) {
             return Ok(false);
         }
-        // A block never spans a gap, so that the gap can be filled with blocks of its own.
         let last = Block::at(&self.blocks, range.after)?;
-        let mut last = last.filter(|block| self.header.coverage.covers(block.id, range.after));
-        let mut records = chunk.records.into_iter().peekable();
+        self.check_order(last.as_ref(), &chunk)?;
+        self.append(last, range.after, chunk.records).map(|()| true)
+    }
+
+    /// `last` is the block before the records, which follow the revision `after`.
+    fn append(&mut self, last: Option<Block>, after: u64, records: Vec<JournalRecord>) -> Result<()> {
+        // A block never spans a gap, so that the gap can be filled with blocks of its own.
+        let mut last = last.filter(|block| self.header.coverage.covers(block.id, after));
+        let mut records = records.into_iter().peekable();
         while let Some(first) = records.next() {
             let continued = last.take().filter(|block| block.has_room_for(&first));
             let mut block = continued.unwrap_or(Block { id: first.revision, ..Block::default() });
@@ -63,7 +72,58 @@ impl Writer<'_> {
             }
             self.insert(block, indexed)?;
         }
-        Ok(true)
+        Ok(())
+    }
+
+    fn check_order(&mut self, previous: Option<&Block>, chunk: &JournalChunk) -> Result<()> {
+        let next = Block::after(&self.blocks, chunk.range.unwrap_or_default().through)?.unwrap_or_default();
+        let records = previous.and_then(|block| block.records.last()).into_iter().chain(&chunk.records);
+        let times = records.chain(next.records.first()).map(|record| record.time_ms);
+        times.clone().zip(times.skip(1)).for_each(|(earlier, later)| self.header.disorder.observe(earlier, later));
+        Ok(())
+    }
+
+    pub(crate) fn exceeds(&self, max_bytes: u64) -> bool {
+        self.header.bytes > max_bytes
+    }
+
+    /// Drops the oldest records of the largest group, or else of all. It frees a tenth more than needed, because it reads
+    /// the whole file, but stops before the copies on write take much room.
+    pub(crate) fn make_room(&mut self, max_bytes: u64) -> Result<()> {
+        let goal = max_bytes - max_bytes / 10;
+        let Some(group) = self.largest_group()? else { return self.expire(goal, i64::MIN) };
+        let mut after = 0;
+        let mut copied = 0;
+        while self.exceeds(goal)
+            && copied < max_bytes / 4
+            && let Some(mut block) = Block::after(&self.blocks, after)?
+        {
+            after = block.id;
+            if block.records.iter().any(|record| group.contains(record)) {
+                self.remove(&block)?;
+                group.drop_from(&mut block.records);
+                let without = self.header.bytes;
+                // On its own, a small rest would keep a whole page.
+                self.append(Block::at(&self.blocks, after)?, after, block.records)?;
+                copied += self.header.bytes.saturating_sub(without);
+            }
+        }
+        Ok(())
+    }
+
+    fn largest_group(&self) -> Result<Option<Group>> {
+        let mut shares = Shares::default();
+        let mut unsampled = 0;
+        for row in self.blocks.iter()? {
+            let (id, row) = row?;
+            let bytes = row.value().len() as u64;
+            unsampled += bytes;
+            if unsampled >= self.header.bytes / SAMPLES {
+                let block = Block::decode(id.value(), row.value())?;
+                shares.add(&block.records, size(&block) * std::mem::take(&mut unsampled) / bytes);
+            }
+        }
+        Ok(shares.first_to_go())
     }
 
     /// Carries out the erasures that are new to this journal.
@@ -106,6 +166,11 @@ impl Writer<'_> {
         for record in entries(new) {
             self.objects
                 .insert((&*record.key, record.revision), (!record.before.is_empty(), !record.after.is_empty()))?;
+        }
+        for mark in new.iter().filter(|record| record.key.is_empty() && !record.message.is_empty()) {
+            let dropped = self.header.coverage.dropped.entry(mark.message.clone()).or_default();
+            dropped.any = dropped.any.max(mark.revision);
+            dropped.notable = dropped.notable.max(if mark.routine { 0 } else { mark.revision });
         }
         for topic in Topic::of(new) {
             self.topics.insert((topic.key().as_bytes(), block.id), ())?;

@@ -68,9 +68,11 @@ async fn file_stays_within_its_size_and_old_records_expire() {
     for index in 0..400 {
         cluster.set_after(0, &format!("map-{index}"), &noise[..20_000 + index * 40]);
     }
-    let (records, gaps) = everything(&small).await;
+    let (records, _) = everything(&small).await;
     assert_eq!(records.last().unwrap().revision, cluster.api.cache.revision());
-    assert_eq!(gaps[0].range.unwrap(), RevisionRange { after: 1, through: records[0].revision - 1 });
+    let cx = jane();
+    small.list(&cx, ListHistoryRequest { through: 10, ..Default::default() }).await.unwrap();
+    assert!(cx.warnings.all()[0].contains(&format!("entries up to {} may be missing", records[2].revision - 1)));
     let file = fs::metadata(cluster.file("small")).unwrap();
     assert!(file.blocks() * 512 <= max_bytes, "{file:?}");
     cluster.compact();

@@ -3,6 +3,7 @@
 mod entries;
 mod failures;
 mod past;
+mod trust;
 
 use std::sync::Arc;
 

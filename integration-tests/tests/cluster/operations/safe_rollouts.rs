@@ -40,7 +40,9 @@ fn break_image(client: &Client) -> Result<()> {
     xebec(client, &format!("set image {} *=localhost/absent:1", WORKLOADS.join(" ")))?;
     for workload in WORKLOADS {
         line_with(client, &format!("events --for {workload}"), "RolledBack")?;
+        line_with(client, &format!("why {workload}"), "was rolled back")?;
     }
+    xebec(client, &format!("annotate {} xebec.dev/rolled-back-", WORKLOADS.join(" ")))?;
     wait_for_rollouts(client)?;
     // The apply that would bring the fix does not conflict with the rollback.
     let fixed = manifest("StatefulSet", "ledger", "localhost/fixed:1");
@@ -50,6 +52,8 @@ fn break_image(client: &Client) -> Result<()> {
 }
 
 fn break_configuration(client: &Client) -> Result<()> {
+    // Pods' start times are in whole seconds, and `why` blames only a later change.
+    std::thread::sleep(Duration::from_secs(1));
     xebec(client, r#"patch configmap till -p {"data":{"greeting":null}}"#)?;
     let mut undo = String::new();
     for workload in WORKLOADS {

@@ -19,19 +19,44 @@ pub(crate) struct Finding {
     pub(crate) explanation: String,
     /// How to fix the problem. Empty if there is nothing to do.
     pub(crate) advice: String,
+    pub(super) subject: Subject,
+}
+
+/// Where a diagnosis has found the cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Subject {
+    Itself,
+    Pod(Box<serde_json::Value>),
+    /// A backend of an Ingress, by name.
+    Service(String),
 }
 
 impl Finding {
     pub(crate) fn healthy(explanation: impl Into<String>) -> Finding {
-        Finding { state: Health::Healthy, explanation: explanation.into(), advice: String::new() }
+        Finding {
+            state: Health::Healthy,
+            explanation: explanation.into(),
+            advice: String::new(),
+            subject: Subject::Itself,
+        }
     }
 
     pub(crate) fn pending(explanation: impl Into<String>, advice: impl Into<String>) -> Finding {
-        Finding { state: Health::Pending, explanation: explanation.into(), advice: advice.into() }
+        Finding {
+            state: Health::Pending,
+            explanation: explanation.into(),
+            advice: advice.into(),
+            subject: Subject::Itself,
+        }
     }
 
     pub(crate) fn unhealthy(explanation: impl Into<String>, advice: impl Into<String>) -> Finding {
-        Finding { state: Health::Unhealthy, explanation: explanation.into(), advice: advice.into() }
+        Finding {
+            state: Health::Unhealthy,
+            explanation: explanation.into(),
+            advice: advice.into(),
+            subject: Subject::Itself,
+        }
     }
 
     /// Adds `-n` to each suggested command for namespaced objects, so that it can be pasted.

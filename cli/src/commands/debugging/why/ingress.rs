@@ -4,7 +4,7 @@ use anyhow::Result;
 use serde_json::Value;
 use xebec_model::networking::ingress_class::{CONTROLLER, IS_DEFAULT, NO_CLASS_REASON, RESERVATION_CLASS};
 
-use super::finding::{Finding, Health};
+use super::finding::{Finding, Health, Subject};
 use super::pod_context::{first_line, list, text};
 use super::{CrashLogs, ignore_forbidden, list_if_allowed};
 use crate::client::{Kinds, Session};
@@ -34,7 +34,11 @@ pub(super) async fn explain(
     for backend in backends {
         if let Some(found) = backend_problem(session, kinds, backend, &edit, logs).await? {
             let explanation = format!("routes to Service {}, which {}", text(backend, "/name"), found.explanation);
-            return Ok(Finding { explanation, ..found });
+            let subject = match found.subject {
+                Subject::Itself => Subject::Service(text(backend, "/name").to_owned()),
+                pod => pod,
+            };
+            return Ok(Finding { explanation, subject, ..found });
         }
     }
     for tls in list(ingress, "/spec/tls") {

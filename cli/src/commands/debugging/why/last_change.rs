@@ -1,17 +1,18 @@
-//! Finds the last change to an unhealthy object, its workload, or what its pod uses.
+//! Finds the changes that a diagnosis points to. `suspects` has the rules.
 
 use anyhow::Result;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
-use xebec_apiserver::request::user::SAFE_ROLLOUTS;
-use xebec_proto::v1::{HistoryAction, Kind, ListHistoryRequest};
+use xebec_model::pod::{decode_spec, references};
+use xebec_proto::v1::{HistoryAction, Kind, ListHistoryRequest, Target};
 
-use super::finding::{Finding, Health};
+use super::finding::{Finding, Health, Subject};
+use super::ignore_forbidden;
 use super::pod_context::{PodContext, condition, text};
-use super::{ignore_forbidden, pod};
+use super::suspects::{self, Suspect, Trouble};
 use crate::client::{Kinds, Session};
 use crate::commands::debugging::events::age;
-use crate::commands::history::{Difference, Entry, Timeline, local_time};
+use crate::commands::history::{Entry, Timeline, local_time};
 use crate::commands::pods;
 use crate::print;
 
@@ -34,96 +35,91 @@ pub(in crate::commands) async fn explain(
     if found.state != Health::Unhealthy {
         return None;
     }
-    search(session, kinds, kind, object).await.unwrap_or_default()
-}
-
-async fn search(session: &Session, kinds: &Kinds, kind: &Kind, object: &Value) -> Result<Option<String>> {
-    let pod = failing_pod(session, kinds, kind, object).await?;
-    let mut related = vec![(kind, print::name(object).to_owned())];
-    related.extend(pod.iter().flat_map(|pod| used_by(kinds, pod)).take(MAX_RELATED));
-    related.dedup();
-    let mut changes = Vec::new();
-    for (kind, name) in related {
-        let last = last_relevant(entries(session, kinds, kind, &name, MAX_CHANGES).await?, &kind.kind);
-        changes.extend(last.map(|(predicate, entry)| (format!("{} {name} {predicate}", kind.kind), entry)));
-    }
-    let Some((change, entry)) = changes.into_iter().max_by_key(|(_, entry)| entry.revision) else { return Ok(None) };
-    let onset = match &pod {
-        Some(pod) => onset(pod, &entries(session, kinds, kinds.find("pods")?, print::name(pod), MAX_CRASHES).await?),
-        None => None,
+    let search = Search { session, kinds, explanation: &found.explanation };
+    let own = (kind, print::name(object));
+    let sentence = match &found.subject {
+        Subject::Pod(pod) => search.for_pod(pod).await,
+        Subject::Service(name) => search.for_objects(&[own, (kinds.find("services").ok()?, name)]).await,
+        Subject::Itself => search.for_objects(&[own]).await,
     };
-    let undo = format!("{} did that; `xebec undo {}` reverts it", entry.author(), entry.revision);
-    Ok(Some(match onset.filter(|(_, since)| since.as_second() >= entry.time.as_second()) {
-        Some((state, since)) => format!(
-            "It has been {state} since {}, {} after {change}. User {undo}",
-            local_time(since),
-            age(entry.time, since)
-        ),
-        None => format!("The last related change was at {}: {change}. User {undo}", local_time(entry.time)),
-    }))
+    sentence.unwrap_or_default()
 }
 
-async fn failing_pod(session: &Session, kinds: &Kinds, kind: &Kind, object: &Value) -> Result<Option<Value>> {
-    if pods::is_pod(kind) {
-        return Ok(Some(object.clone()));
-    }
-    let Ok(selector) = pods::selector_of(kind, object) else { return Ok(None) };
-    let mut pods = pods::labelled(session, kinds, selector).await?;
-    pods.retain(|pod| super::workload::is_relevant(object, pod));
-    let states = pods.into_iter().map(|pod| (pod::explain(&PodContext::from_pod(&pod)).state, pod));
-    Ok(states.filter(|(state, _)| *state != Health::Healthy).max_by_key(|(state, _)| *state).map(|(_, pod)| pod))
+struct Search<'a> {
+    session: &'a Session,
+    kinds: &'a Kinds,
+    explanation: &'a str,
 }
 
-fn used_by<'a>(kinds: &'a Kinds, pod: &Value) -> Vec<(&'a Kind, String)> {
-    let owner = PodContext::from_pod(pod).top_owner();
-    let spec = xebec_model::pod::decode_spec(&pod["spec"]).unwrap_or_default();
-    let references = xebec_model::pod::references::of(print::name(pod), &spec);
-    let names = owner.split_once('/').into_iter().chain(references.iter().map(|used| (used.to.plural(), &*used.name)));
-    names.filter_map(|(kind, name)| Some((kinds.find(kind).ok()?, name.to_owned()))).collect()
-}
-
-async fn entries(session: &Session, kinds: &Kinds, kind: &Kind, name: &str, limit: u32) -> Result<Vec<Entry>> {
-    // Controllers create pods and ServiceAccounts again. Their autoscaling would crowd out the changes of a workload.
-    let include_routine = kind.group.is_empty();
-    let request = ListHistoryRequest {
-        include_routine,
-        target: Some(session.target(kind, None, name)),
-        limit,
-        ..Default::default()
-    };
-    Ok(ignore_forbidden(Timeline::fetch(session, kinds, request).await)?.unwrap_or_default().entries)
-}
-
-fn last_relevant(mut entries: Vec<Entry>, kind: &str) -> Option<(String, Entry)> {
-    while let Some(entry) = entries.pop() {
-        if entry.action == HistoryAction::Created {
-            // Deleting and creating is a common way to change these.
-            let is_replaced = ["ConfigMap", "Secret"].contains(&kind)
-                && !entry.routine
-                && entries.last().is_some_and(Entry::is_deletion);
-            return is_replaced.then(|| ("was replaced".to_owned(), entry));
+impl Search<'_> {
+    async fn for_pod(&self, pod: &Value) -> Result<Option<String>> {
+        let crashes = self.entries(self.kinds.find("pods")?, print::name(pod), MAX_CRASHES).await?;
+        let Some((state, onset)) = onset(pod, &crashes) else { return Ok(None) };
+        let owner = PodContext::from_pod(pod).top_owner();
+        let (resource, name) = owner.split_once('/').unwrap_or_default();
+        let kind = self.kinds.find(resource)?;
+        let siblings = self.pods_of(kind, name).await.unwrap_or_default();
+        let trouble = Trouble::new(pod, &siblings, onset, self.explanation);
+        let mut found = trouble.in_template(&kind.kind, name, self.entries(kind, name, MAX_CHANGES).await?);
+        let used = references::of(print::name(pod), &decode_spec(&pod["spec"]).unwrap_or_default());
+        for used in trouble.involved(used).iter().take(MAX_RELATED) {
+            let entries = self.entries(self.kinds.find(used.to.plural())?, &used.name, MAX_CHANGES).await?;
+            found.extend(trouble.in_reference(used, entries));
         }
-        if let Some(predicate) = predicate(&entry).filter(|_| !entry.routine) {
-            return Some((predicate, entry));
-        }
+        found.sort_by_key(|suspect| suspect.entry.revision);
+        let Some(first) = found.first().filter(|_| trouble.is_explained_by(&found)) else { return Ok(None) };
+        let delay = age(first.entry.time, onset);
+        Ok(Some(format!("It has been {state} since {}, {delay} after {}", local_time(onset), advice(first, &found))))
     }
-    None
+
+    async fn for_objects(&self, objects: &[(&Kind, &str)]) -> Result<Option<String>> {
+        let mut found = Vec::new();
+        for (kind, name) in objects {
+            let entries = self.entries(kind, name, MAX_CHANGES).await?;
+            found.extend(suspects::in_object(&kind.kind, name, entries, self.explanation));
+        }
+        let Some(last) = found.into_iter().max_by_key(|suspect| suspect.entry.revision) else { return Ok(None) };
+        if !last.entry.is_deletion() && self.is_outdated(&last.entry).await? {
+            return Ok(None);
+        }
+        let advice = advice(&last, std::slice::from_ref(&last));
+        Ok(Some(format!("The last related change was at {}: {advice}", local_time(last.entry.time))))
+    }
+
+    /// A Service has no status that shows when it worked, so a later change of pods may as well be the cause.
+    async fn is_outdated(&self, entry: &Entry) -> Result<bool> {
+        let target = Some(Target { namespace: self.session.namespace().to_owned(), ..Target::default() });
+        let since_ms = entry.time.as_millisecond();
+        let request = ListHistoryRequest { target, since_ms, limit: MAX_CRASHES, ..Default::default() };
+        let later = Timeline::fetch(self.session, self.kinds, request).await?.entries;
+        let affects_pods = |other: &Entry| {
+            let is_workload = other.object.contains(".apps/") || other.object.starts_with("pod/");
+            is_workload && other.revision > entry.revision && suspects::predicate(other).is_some()
+        };
+        Ok(later.len() == MAX_CRASHES as usize || later.iter().any(affects_pods))
+    }
+
+    async fn pods_of(&self, kind: &Kind, name: &str) -> Result<Vec<Value>> {
+        let workload = self.session.find(self.session.target(kind, None, name)).await?.unwrap_or_default();
+        pods::labelled(self.session, self.kinds, pods::selector_of(kind, &workload)?).await
+    }
+
+    async fn entries(&self, kind: &Kind, name: &str, limit: u32) -> Result<Vec<Entry>> {
+        // Controllers create pods and ServiceAccounts again. Their autoscaling would crowd out the changes of a workload.
+        let include_routine = kind.group.is_empty();
+        let target = Some(self.session.target(kind, None, name));
+        let request = ListHistoryRequest { include_routine, target, limit, ..Default::default() };
+        Ok(ignore_forbidden(Timeline::fetch(self.session, self.kinds, request).await)?.unwrap_or_default().entries)
+    }
 }
 
-/// Restarts and scaling only bring out an earlier change, and an object's own metadata does not affect pods.
-fn predicate(entry: &Entry) -> Option<String> {
-    if entry.is_deletion() {
-        return Some("was deleted".to_owned());
-    }
-    let is_incidental =
-        |path: &str| path.starts_with("metadata") || path == "spec.replicas" || path.ends_with("/restartedAt]");
-    if entry.user == SAFE_ROLLOUTS || entry.changes.iter().all(|change| is_incidental(&change.path)) {
-        return None;
-    }
-    Some(match entry.changes.iter().map(Difference::lost_key).collect::<Vec<_>>().as_slice() {
-        [Some(key)] => format!("lost the key {key}"),
-        _ => format!("was changed ({})", entry.summary),
-    })
+fn advice(first: &Suspect, all: &[Suspect]) -> String {
+    let mut revisions: Vec<u64> =
+        all.iter().flat_map(|suspect| suspect.deletion.into_iter().chain([suspect.entry.revision])).collect();
+    revisions.sort_unstable();
+    let undo: String = revisions.iter().rev().map(|revision| format!(" {revision}")).collect();
+    let rest = if all.len() > 1 { " and the related changes since" } else { "" };
+    format!("{}. User {} did that; `xebec undo{undo}` reverts it{rest}", first.change, first.entry.author())
 }
 
 /// When the pod's present trouble began.

@@ -18,6 +18,7 @@ mod reference;
 mod rollout;
 mod scheduling;
 mod service;
+mod suspects;
 mod termination;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ mod workload;
 
 use anyhow::Result;
 pub(in crate::commands) use crash_logs::CrashLogs;
+use finding::Subject;
 pub(in crate::commands) use finding::{Finding, Health};
 use pod_context::{PodContext, list, text};
 pub(in crate::commands) use scheduling::summarize_unschedulable;
@@ -122,11 +124,13 @@ pub(in crate::commands) async fn explain(
 ) -> Result<Finding> {
     let events = if pods::is_pod(kind) { Vec::new() } else { events_of(session, kinds, kind, object).await? };
     let found = match (kind.group.as_str(), kind.plural.as_str()) {
-        ("", "pods") => explain_pod(session, kinds, object, logs).await?,
+        ("", "pods") => {
+            Finding { subject: Subject::Pod(object.clone().into()), ..explain_pod(session, kinds, object, logs).await? }
+        }
         ("", "persistentvolumeclaims") => claim::explain(object, &events),
         ("", "nodes") => conditions::node(object),
         ("networking.k8s.io", "ingresses") => ingress::explain(session, kinds, object, &events, logs).await?,
-        _ => explain_by_pods(session, kinds, kind, object, &events, logs).await?,
+        _ => rollout::with_rollback(object, explain_by_pods(session, kinds, kind, object, &events, logs).await?),
     };
     Ok(match text(object, "/metadata/namespace") {
         "" | "default" => found,
@@ -171,7 +175,9 @@ async fn explain_by_pods(
         return Ok(wrong);
     }
     let of_rollout = rollout::explain(object, pod, &found);
-    Ok(of_rollout.unwrap_or_else(|| workload::explain(object, own_events, Some((print::name(pod), found)))))
+    let subject = if found.state == Health::Unhealthy { Subject::Pod(pod.clone().into()) } else { Subject::Itself };
+    let found = of_rollout.unwrap_or_else(|| workload::explain(object, own_events, Some((print::name(pod), found))));
+    Ok(Finding { subject, ..found })
 }
 
 async fn explain_pod(session: &Session, kinds: &Kinds, pod: &Value, logs: &mut CrashLogs) -> Result<Finding> {

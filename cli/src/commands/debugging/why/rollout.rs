@@ -1,6 +1,7 @@
 //! Explains why a rollout does not finish. The old pods may all still be ready, so pod counts do not reveal the cause.
 
 use serde_json::Value;
+use xebec_model::workloads::rollback::{self, ROLLED_BACK};
 
 use super::finding::{Finding, Health};
 use super::pod_context::{condition, text};
@@ -33,6 +34,19 @@ pub(super) fn explain(object: &Value, pod: &Value, found: &Finding) -> Option<Fi
     let advice =
         format!("{}. To roll back: `xebec rollout undo {workload}`", found.advice.trim_end_matches(['.', '?']));
     Some(Finding::unhealthy(format!("has a stuck rollout, {pods}"), advice))
+}
+
+/// The pods of a workload that was rolled back may all be ready, but are not what was asked for.
+pub(super) fn with_rollback(object: &Value, found: Finding) -> Finding {
+    let Some(cause) = rollback::cause(object) else { return found };
+    let workload = format!("{}/{}", text(object, "/kind").to_lowercase(), text(object, "/metadata/name"));
+    let advice = format!("Apply a version that works, or dismiss this with `xebec annotate {workload} {ROLLED_BACK}-`");
+    Finding {
+        explanation: format!("was rolled back: {cause}. Now it {}", found.explanation),
+        advice: if found.state == Health::Unhealthy { found.advice } else { advice },
+        state: Health::Unhealthy,
+        ..found
+    }
 }
 
 /// Whether the pod has the workload's newest template.

@@ -37,8 +37,9 @@ pub(in crate::commands) fn is_unchanged(before: &Value, after: &Value) -> bool {
 /// Returns the object without its status and server-set metadata.
 fn user_fields(object: &Value) -> Value {
     let mut object = object.clone();
+    let keeps_status = xebec_kinds::apply::is_status_data(&object["metadata"]["managedFields"]);
     let Some(fields) = object.as_object_mut() else { return object };
-    fields.remove("status");
+    fields.retain(|name, _| keeps_status || name != "status");
     if let Some(metadata) = fields.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.retain(|name, _| !SERVER_SET_METADATA.contains(&name.as_str()));
         let annotations = metadata.get_mut("annotations").and_then(Value::as_object_mut);

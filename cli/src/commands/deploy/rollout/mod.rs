@@ -1,7 +1,7 @@
 //! Implements `xebec rollout`: manages the rollout of a Deployment, DaemonSet or StatefulSet.
 
 mod history;
-pub(super) mod status;
+pub(in crate::commands) mod status;
 
 use anyhow::{Context, Result, bail, ensure};
 pub(in crate::commands) use history::roll_back;
@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use xebec_kinds::patch::PatchKind;
 use xebec_kustomize::local_patch::patched;
+use xebec_model::workloads::rollback;
 use xebec_proto::v1::Representation;
 
 use crate::args::{
@@ -51,6 +52,9 @@ async fn status(connection: &Connection, arguments: RolloutStatusArguments) -> R
     tally.finish()
 }
 
+/// The masters take up to this long to notice a new attempt after a rollback.
+pub(super) const RETRY_NOTICE: std::time::Duration = std::time::Duration::from_secs(3);
+
 /// Options of `rollout status`.
 struct WatchOptions {
     watch: bool,
@@ -61,7 +65,16 @@ struct WatchOptions {
 
 /// Watches a rollout, printing each new status once.
 async fn follow(session: &Session, selected: &SelectedObject, options: &WatchOptions) -> Result<&'static str> {
-    session.get(selected.target.clone(), Representation::Object).await?;
+    let first = session.get(selected.target.clone(), Representation::Object).await?;
+    if options.watch && first["metadata"]["annotations"][rollback::SAFE_ROLLOUT] == "true" {
+        // A change of configuration may be about to start a rollout.
+        tokio::time::sleep(RETRY_NOTICE / 2).await;
+    }
+    if rollback::cause(&first).is_some() {
+        let is_retried =
+            |object: Option<Value>| Ok(object.is_none_or(|object| rollback::cause(&object).is_none()).then_some(()));
+        poll_until(session, &selected.target, Some(Instant::now() + RETRY_NOTICE), is_retried).await?;
+    }
     let mut last_status = String::new();
     let ended = poll_until(session, &selected.target, options.deadline, |object| {
         let object = object.context("object has been deleted")?;

@@ -5,6 +5,9 @@ use serde_json::Value;
 
 /// Returns the status message, and whether the rollout is complete.
 pub(crate) fn rollout_status(resource: &str, object: &Value) -> Result<(String, bool)> {
+    if let Some(cause) = xebec_model::workloads::rollback::cause(object) {
+        bail!("the rollout of {} failed and was rolled back: {cause}", object["metadata"]["name"]);
+    }
     match resource {
         "deployments" => deployment(object),
         "daemonsets" => daemon_set(object),

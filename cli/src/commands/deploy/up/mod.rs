@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use tonic::Code;
 use tree::ObjectStatus;
 use why::CrashLogs;
+use xebec_model::workloads::rollback;
 use xebec_proto::v1::Kind;
 
 use super::rollout;
@@ -181,6 +182,9 @@ impl ApplyResult<'_> {
                 None => Some(deleted(kind, manifest)),
                 Some(object) if is_custom => {
                     readiness::of_custom(&object, since).map(|finding| without_pods(kind, &object, finding))
+                }
+                Some(object) if since < rollout::RETRY_NOTICE && rollback::cause(&object).is_some() => {
+                    Some(without_pods(kind, &object, why::Finding::pending("was rolled back before", "Wait a moment")))
                 }
                 Some(object) if tree::should_have_pods(&object) => {
                     Some(self.branch(&scoped, kind, &object, logs).await?)

@@ -41,7 +41,7 @@ fn has_failed(object: &Value) -> bool {
     match text(object, "/kind") {
         Some("Job") => conditions::is_true(object, "Failed"),
         Some("Pod") => object["status"]["phase"] == "Failed",
-        _ => false,
+        _ => xebec_model::workloads::rollback::cause(object).is_some(),
     }
 }
 

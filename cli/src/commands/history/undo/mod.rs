@@ -2,20 +2,22 @@
 
 mod recreate;
 mod revert;
+mod revival;
+mod taken;
 mod warnings;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tonic::Code;
-use xebec_model::value;
+use xebec_kinds::apply::RESTORING_MANAGER;
 use xebec_proto::v1::{HistoryAction, ListHistoryRequest, Target, patch_request};
 
+use self::revival::Revival;
 use super::difference::Difference;
 use super::timeline::{Entry, Timeline, local_time, sides};
-use crate::args::{Connection, DryRun, UndoEntryArguments};
+use crate::args::{Connection, DryRun, UndoEntryArguments, WriteFlags};
 use crate::client::{self, Kinds, Session};
-use crate::commands::debugging::why::ignore_forbidden;
 use crate::print;
 
 #[derive(Serialize)]
@@ -35,7 +37,7 @@ pub(in crate::commands) struct Plan {
 enum Write {
     Create {
         #[serde(skip)]
-        object: Value,
+        revival: Revival,
     },
     Change {
         #[serde(skip)]
@@ -115,6 +117,9 @@ impl Plan {
             {
                 return Err(plan.conflict("is being deleted, which cannot be stopped; wait until it is gone"));
             }
+            Some(current) if is_deletion && revival::is_unfinished(current, &before) => {
+                plan.create(session, &kinds, &before).await?
+            }
             Some(_) if is_deletion => return Err(plan.conflict("exists again")),
             Some(current) if before.is_null() => plan.delete(session, &kinds, &after, current).await?,
             Some(current) => plan.change(&before, &after, current)?,
@@ -143,27 +148,10 @@ impl Plan {
     }
 
     async fn create(&mut self, session: &Session, kinds: &Kinds, deleted: &Value) -> Result<()> {
-        self.warnings = warnings::for_creation(deleted);
-        let mut deleted = deleted.clone();
-        let mut owners = Vec::new();
-        // With a reference to an owner that is gone, the object would be collected at once.
-        for owner in value::list(&deleted, "/metadata/ownerReferences") {
-            let [kind, name] = ["/kind", "/name"].map(|field| value::text(owner, field).unwrap_or_default());
-            let found = match target_of(session, kinds, owner, &self.target.namespace, name) {
-                Some(target) => ignore_forbidden(session.find(target).await)?,
-                None => Some(None),
-            };
-            if found.is_none_or(|found| found.is_some_and(|found| found["metadata"]["uid"] == owner["uid"])) {
-                owners.push(owner.clone());
-            } else {
-                self.warnings.push(format!("its owner, {kind} {name}, was deleted; it comes back without that owner"));
-            }
-        }
-        if let Some(references) = deleted.pointer_mut("/metadata/ownerReferences") {
-            *references = owners.into();
-        }
-        self.warnings.extend(warnings::for_managers(&deleted));
-        self.write = Write::Create { object: recreate::manifest(&deleted) };
+        let taken = taken::find(session, &self.target, &self.entry, deleted).await?;
+        let revival = Revival::plan(session, kinds, deleted, taken).await?;
+        self.warnings = revival.warnings.iter().cloned().collect();
+        self.write = Write::Create { revival };
         Ok(())
     }
 
@@ -208,8 +196,10 @@ impl Plan {
 
     async fn execute(&self, session: &Session, dry_run: bool) -> Result<()> {
         let target = self.target.clone();
+        let flags = WriteFlags { field_manager: Some(RESTORING_MANAGER.to_owned()), ..WriteFlags::default() };
+        let session = &session.clone().writing(&flags);
         match &self.write {
-            Write::Create { object } => session.create(target, object, dry_run).await.map(drop),
+            Write::Create { revival } => Box::pin(revival.execute(session, &target, dry_run)).await,
             Write::Change { patch } => session.patch(target, patch_request::Type::Json, patch, dry_run).await.map(drop),
             Write::Delete { options } => {
                 let mut options = options.clone();
@@ -236,8 +226,8 @@ impl Plan {
         let Entry { object, namespace, .. } = &self.entry;
         let object = if namespace.is_empty() { object.clone() } else { format!("{object} in namespace {namespace}") };
         let changes: String = self.changes.iter().map(|change| format!("\n{}", change.in_full())).collect();
-        match self.write {
-            Write::Create { .. } => format!("Undo will create {object} again."),
+        match &self.write {
+            Write::Create { revival } => format!("Undo will create {object} again{}", revival.outline()),
             Write::Change { .. } => format!("Undo will change {object}:{changes}"),
             Write::Delete { .. } => format!("Undo will delete {object}."),
             Write::None => format!("There is nothing left to undo of {object}."),

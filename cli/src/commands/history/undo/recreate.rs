@@ -4,8 +4,8 @@ use serde_json::Value;
 use xebec_model::storage::{BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE};
 use xebec_model::value;
 
-const IDENTITY: [&str; 6] =
-    ["uid", "creationTimestamp", "generation", "deletionTimestamp", "deletionGracePeriodSeconds", "managedFields"];
+const IDENTITY: [&str; 5] =
+    ["uid", "creationTimestamp", "generation", "deletionTimestamp", "deletionGracePeriodSeconds"];
 const JOB_LABELS: [&str; 2] = ["batch.kubernetes.io/controller-uid", "controller-uid"];
 
 /// Drops what the cluster had assigned to the old object.
@@ -16,7 +16,9 @@ pub(super) fn manifest(deleted: &Value) -> Value {
             fields.retain(|name, _| !names.contains(&name.as_str()));
         }
     };
-    remove("", &["status"]);
+    if !xebec_kinds::apply::is_status_data(&deleted["metadata"]["managedFields"]) {
+        remove("", &["status"]);
+    }
     remove("/metadata", &IDENTITY);
     let is_set_by_user = |field: &str| {
         value::list(deleted, "/metadata/managedFields")

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
+use xebec_kinds::apply::{is_status_data, owners_without_change};
 
 use crate::merge::LAST_APPLIED;
 
 /// Follow from other changes, or cannot be written.
-const SERVER_SET: [&str; 7] = [
-    "status",
+const SERVER_SET: [&str; 6] = [
     "metadata.generation",
     "metadata.managedFields",
     "metadata.deletionTimestamp",
@@ -23,8 +23,16 @@ type Versions<'a> = [Option<&'a Value>; 3];
 /// Fails with the paths of the fields that were changed again.
 pub(super) fn revert(before: &Value, after: &Value, current: &Value) -> Result<Value, Vec<String>> {
     let mut conflicts = Vec::new();
-    let reverted = map("", [before, after, current].map(Some), &mut conflicts);
-    if conflicts.is_empty() { Ok(reverted.into()) } else { Err(conflicts) }
+    let managers = [before, after, current].map(|version| &version["metadata"]["managedFields"]);
+    let mut versions = [before, after].map(Value::clone);
+    if !managers.into_iter().any(is_status_data) {
+        versions.iter_mut().for_each(|version| version["status"] = Value::Null);
+    }
+    let mut reverted = Value::from(map("", [&versions[0], &versions[1], current].map(Some), &mut conflicts));
+    if managers[0] != managers[1] {
+        reverted["metadata"]["managedFields"] = owners_without_change(managers[0], managers[1], managers[2]);
+    }
+    if conflicts.is_empty() { Ok(reverted) } else { Err(conflicts) }
 }
 
 fn field(path: &str, versions: Versions<'_>, conflicts: &mut Vec<String>) -> Option<Value> {

@@ -3,32 +3,24 @@
 use serde_json::Value;
 use xebec_model::value;
 
-use crate::print;
+pub(super) const NO_VOLUME_DATA: &str = "undo brings back no volume data";
 
-const NO_VOLUME_DATA: &str = "undo brings back no volume data";
-
-pub(super) fn for_creation(object: &Value) -> Vec<String> {
-    let name = print::name(object);
-    let detail = match value::text(object, "/kind").unwrap_or_default() {
-        "Namespace" => {
-            format!("the namespace comes back empty; `xebec history -n {name}` lists what was deleted with it")
+pub(super) fn for_creation(object: &Value) -> Option<String> {
+    let warning = match value::text(object, "/kind")? {
+        "Job" => "the Job runs again",
+        "Node" => "the node's certificate stays revoked; its agent must join again",
+        "RoleBinding" | "ClusterRoleBinding" => {
+            "role bindings give their access again, also to names that were revoked since"
         }
-        "CustomResourceDefinition" => {
-            format!("its objects do not come back with it; `xebec history {name} -A` then lists them")
-        }
-        "PersistentVolumeClaim" => {
-            "the claim is not bound to its old volume; one that was retained must be bound by hand".to_owned()
-        }
-        "Job" => "the Job runs again".to_owned(),
-        "Node" => "the node's certificate stays revoked; its agent must join again".to_owned(),
-        _ => return vec![NO_VOLUME_DATA.to_owned()],
+        _ => return None,
     };
-    vec![NO_VOLUME_DATA.to_owned(), detail]
+    Some(warning.to_owned())
 }
 
 pub(super) fn for_deletion(object: &Value) -> Option<String> {
     let lost = match value::text(object, "/kind")? {
         "Namespace" => "everything in the namespace",
+        "Node" => return Some("this revokes the node: its pods are removed, and its agent must join again".to_owned()),
         "CustomResourceDefinition" => "all objects of its kind",
         "PersistentVolumeClaim" | "PersistentVolume" => "the volume, unless it is retained",
         _ => return None,

@@ -18,7 +18,7 @@ pub(super) fn roles() -> Vec<Value> {
         role(
             SAFE_ROLLOUTS,
             &[
-                rule("apps", &["deployments", "statefulsets", "daemonsets"], &["patch"]),
+                rule("apps", &["deployments", "deployments/status", "statefulsets", "daemonsets"], &["patch"]),
                 rule("", &["pods"], &["delete"]),
             ],
         ),

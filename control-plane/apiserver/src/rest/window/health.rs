@@ -34,6 +34,7 @@ pub(super) fn is_healthy(kind: &Kind, object: &Value) -> bool {
         conditions.any(|condition| condition["type"] == name && condition["status"] == value)
     };
     match (kind.group, kind.plural) {
+        ("apps", _) if xebec_model::workloads::rollback::cause(object).is_some() => false,
         ("apps", "deployments" | "statefulsets" | "replicasets") | ("", "replicationcontrollers") => {
             let desired = object["spec"]["replicas"].as_u64().unwrap_or(1);
             count("readyReplicas") >= desired.max(count("replicas")) && !has("ReplicaFailure", "True")

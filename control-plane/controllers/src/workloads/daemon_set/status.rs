@@ -26,7 +26,7 @@ pub(super) fn report(set: &DaemonSetContext<'_>, actions: Vec<Action>) -> Outcom
     let is_updated = |node: DaemonNode<'_>| node.active().next().is_some_and(|pod| set.revisions.is_latest(pod.entry));
     let (desired, available) = (set.desired(), count(&|node| set.has_available_pod(node)));
     let mut status = set.status.as_object().cloned().unwrap_or_default();
-    status.insert("observedGeneration".into(), json!(set.entry.meta().generation));
+    status.insert("observedGeneration".into(), json!(status::observed_generation(set.entry)));
     status.insert("desiredNumberScheduled".into(), json!(desired));
     status.insert("currentNumberScheduled".into(), json!(count(&has_pod)));
     status.insert("numberReady".into(), json!(count(&|node| node.active().any(|pod| pod.info.ready))));

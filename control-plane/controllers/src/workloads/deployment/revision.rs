@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
+use xebec_model::workloads::rollback;
 
 use super::rollout::{
     DESIRED_REPLICAS_ANNOTATION, MAX_REPLICAS_ANNOTATION, OwnedReplicaSet, REVISION_ANNOTATION, Rollout,
@@ -17,7 +18,9 @@ const HISTORY_ANNOTATION: &str = "deployment.kubernetes.io/revision-history";
 /// Maximum number of earlier revisions that a ReplicaSet records; older ones are dropped.
 const MAX_HISTORY_ENTRIES: usize = 10;
 /// Deployment annotations that are not copied to its ReplicaSets.
-const NOT_INHERITED: [&str; 4] = [
+const NOT_INHERITED: [&str; 6] = [
+    rollback::ROLLED_BACK,
+    rollback::HELM_WAITS,
     REVISION_ANNOTATION,
     DESIRED_REPLICAS_ANNOTATION,
     MAX_REPLICAS_ANNOTATION,

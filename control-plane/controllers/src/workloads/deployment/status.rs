@@ -48,7 +48,7 @@ pub(super) fn report(rollout: &Rollout<'_>, now: ClockReading, outcome: &mut Out
     outcome.requeue_within(requeue);
     let mut status = rollout.status.as_object().cloned().unwrap_or_default();
     let fields = json!({
-        "observedGeneration": rollout.entry.meta().generation, "replicas": counts.replicas,
+        "observedGeneration": status::observed_generation(rollout.entry), "replicas": counts.replicas,
         "updatedReplicas": counts.updated, "readyReplicas": counts.ready, "availableReplicas": counts.available,
         "unavailableReplicas": (rollout.total() - counts.available).max(0),
         "terminatingReplicas": counts.terminating,

@@ -20,7 +20,7 @@ pub(super) fn report(set: &StatefulSetContext<'_>, actions: Vec<Action>) -> Outc
     }
     let mut status = set.status.as_object().cloned().unwrap_or_default();
     let ready = set.pods.values().filter(|pod| pod.is_active() && pod.info.ready).count();
-    status.insert("observedGeneration".into(), json!(set.entry.meta().generation));
+    status.insert("observedGeneration".into(), json!(status::observed_generation(set.entry)));
     status.insert("replicas".into(), json!(set.pods.len()));
     status.insert("availableReplicas".into(), json!(set.pods.values().filter(|pod| set.is_available(pod)).count()));
     set_count(&mut status, "readyReplicas", ready);
