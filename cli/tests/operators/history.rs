@@ -176,6 +176,8 @@ fn one_undo_brings_back_what_one_deletion_took() {
         &json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {"a": "b2xk"}}).to_string(),
     );
     run(&masters, "create deployment web --image app:1 -n shop");
+    run(&masters, "user add stays --role view -n shop");
+    run(&masters, "create rolebinding xebec:user:gone --clusterrole view --user gone -n shop");
     let granted = change(
         &masters,
         "permit/one -n shop",
@@ -202,6 +204,28 @@ fn one_undo_brings_back_what_one_deletion_took() {
     assert_eq!(get("serviceaccount/default")["imagePullSecrets"][0]["name"], "pull");
     assert!(wait_for(&masters, "get pvc -n shop", "Bound").contains("disk"));
     wait_for(&masters, "get pods -n shop", "web-");
+    assert_eq!(run(&masters, "get rolebindings -n shop -o jsonpath={.items[*].metadata.name}"), "xebec:user:stays");
+}
+
+#[test]
+fn past_has_the_defaults_of_its_time() {
+    let masters = start_one();
+    let define = |size: Value| {
+        let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {"size": size}}});
+        let versions = json!([{"name": "v1", "served": true, "storage": true, "schema": schema}]);
+        let spec = json!({"group": "a.test", "scope": "Cluster", "names": {"plural": "hats", "kind": "Hat"}, "versions": versions});
+        apply(&masters, &json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "hats.a.test"}, "spec": spec}).to_string());
+    };
+    define(json!({"type": "integer"}));
+    wait_for(&masters, "api-resources", "hats");
+    apply(&masters, "{apiVersion: a.test/v1, kind: Hat, metadata: {name: a}}");
+    let before = change(&masters, "cm/settings", "label cm settings a=b");
+    define(json!({"type": "integer", "default": 7}));
+    let after = change(&masters, "cm/settings", "label cm settings b=c");
+    assert_eq!(
+        [before, after].map(|at| masters.json("m1", &words(&format!("get hat a --at {at}")))["size"].as_u64()),
+        [None, Some(7)]
+    );
 }
 
 #[test]

@@ -158,18 +158,20 @@ fn finishing_a_ca_rotation_revokes_all_users() {
 
 #[test]
 fn revocation_has_an_author_and_names_what_stays() {
-    let mut masters = Masters::empty();
-    masters.start("m1", &["--cluster-init"]);
-    masters.wait_for_voters("m1", 1);
-    masters.create_config_map("m1", "settled");
+    let masters = start();
+    let admin = admin(&masters);
+    for line in [
+        "user add alex --role view",
+        "create clusterrolebinding on-call --clusterrole cluster-admin --user alex",
+        "user add friend --role view --as alex",
+        "token create --role agent --as alex",
+    ] {
+        succeeds(&masters, &admin, line);
+    }
     let run = |line: &str| {
-        let result = masters.try_run("m1", &line.split(' ').collect::<Vec<_>>());
+        let result = run(&masters, &admin, line);
         result.stdout + &result.stderr
     };
-    run("user add alex --role view");
-    run("create clusterrolebinding on-call --clusterrole cluster-admin --user alex");
-    run("user add friend --role view --as alex");
-    run("token create --role agent --as alex");
     let revoked = run("user revoke alex");
     assert!(["on-call", ": friend", "join tokens that alex"].iter().all(|part| revoked.contains(part)), "{revoked}");
     assert!(!revoked.contains("not shown"), "{revoked}");
@@ -177,7 +179,7 @@ fn revocation_has_an_author_and_names_what_stays() {
     assert!(run("user add alex --role view").contains("ClusterRoleBinding on-call"));
 
     assert!(run("user add brief --role view --ttl 1s").contains("Added user"));
-    crate::harness::until("the role to end", || {
+    until("the role to end", || {
         let answer = run("auth can-i list pods --as brief");
         if answer.starts_with("no") { Ok(()) } else { Err(answer) }
     });

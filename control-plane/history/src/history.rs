@@ -11,6 +11,7 @@ use xebec_apiserver::backend::Backend;
 use xebec_apiserver::cache::keys::{self, ObjectKey};
 use xebec_apiserver::registry::{ListOptions, Listing, Registry, RequestContext, Scope, Stamp, Stored, Target};
 use xebec_kinds::Kind;
+use xebec_kinds::kinds::CUSTOM_RESOURCE_DEFINITION;
 use xebec_kv::Txn;
 use xebec_model::{Object, Reason, Status};
 use xebec_proto::v1::read_at_request::Moment;
@@ -177,7 +178,8 @@ impl History {
         }
         let last = page.found.last().filter(|_| page.has_more);
         let continue_token = last.map(|last| String::from_utf8_lossy(&last.key[prefix_length..]).into_owned());
-        let objects = page.found.iter().map(|found| self.decode(found)).collect::<Result<_, _>>()?;
+        let objects = page.found.iter().map(|found| self.with_defaults(cx, kind, self.decode(found)?, revision));
+        let objects = objects.collect::<Result<_, _>>()?;
         let scope = Scope { kind, namespace: namespace.clone() };
         let items = self.journal.registry.select_past(cx, &scope, options, objects).await?;
         Ok(Listing { items, revision, continue_token, remaining: None })
@@ -223,6 +225,33 @@ impl History {
             cx.warnings.add("this master has no quorum, so the newest changes may be missing".to_owned());
         }
         Viewer { authorizer: self.authorizer.clone(), user: cx.user.clone(), state: self.journal.store.state() }
+    }
+
+    /// A custom resource is served with the defaults of its definition, which must be that of the revision.
+    fn with_defaults(
+        &self,
+        cx: &RequestContext,
+        kind: &'static Kind,
+        stored: Stored,
+        at: u64,
+    ) -> Result<Stored, Status> {
+        let Some(mut served) = kind.stored().upgrade_stored(&stored.object) else { return Ok(stored) };
+        let name = format!("{}.{}", kind.plural, kind.group);
+        if self
+            .journal
+            .registry
+            .cache()
+            .get(&CUSTOM_RESOURCE_DEFINITION, None, &name)
+            .is_some_and(|now| now.revision > at)
+        {
+            cx.warnings
+                .add(format!("the definition of {name} has changed since, so objects are shown as they were stored"));
+            return Ok(stored);
+        }
+        if let Some(fields) = served.as_object_mut().filter(|_| stored.revision == 0) {
+            fields.remove("status");
+        }
+        Ok(Stored { object: Object::from_value(served)?, ..stored })
     }
 
     fn decode(&self, found: &Found) -> Result<Stored, Status> {

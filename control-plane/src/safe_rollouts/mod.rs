@@ -33,7 +33,7 @@ use xebec_kinds::apply::RESTORING_MANAGER;
 use xebec_kinds::kinds::{CONFIG_MAP, DEPLOYMENT, POD, SECRET};
 use xebec_kv::{Op, Txn};
 use xebec_model::meta::conditions::{self, Condition};
-use xebec_model::workloads::rollback::{HELM_WAITS, ROLLED_BACK};
+use xebec_model::workloads::rollback::{self, HELM_WAITS, ROLLED_BACK};
 use xebec_model::{Reason, Status, Subresource, value};
 use xebec_store::Store;
 
@@ -184,6 +184,7 @@ impl SafeRollouts {
         if value != saved {
             self.write(Op::Put { key, value: value.into(), lease: 0 }).await?;
         }
+        tracked.has_dipped = false;
         tracked.replaced = None;
         tracked.unseen_since = None;
         Ok((!is_idle).then_some(POD_INTERVAL))
@@ -203,6 +204,7 @@ impl SafeRollouts {
         let since = stored.record.rolling_since(&current.template);
         Observed {
             current,
+            has_dipped: tracked.has_dipped,
             replaced: tracked.replaced.clone(),
             config: tracked.references.iter().map(|(reference, keys)| reader.read(reference, keys)).collect(),
             failure: since.and_then(|since| observe::failure(cache, workload, since, now)),
@@ -303,6 +305,10 @@ fn after_step(
     let (revision, is_pending) = release.unzip();
     if let Some(template) = &step.template {
         wanted["spec"]["template"] = template.clone();
+        // The configuration has moved on, so an undo that the mark names is outdated.
+        if let Some((cause, _)) = rollback::cause(workload).and_then(|text| text.rsplit_once(plan::UNDO_ADVICE)) {
+            wanted["metadata"]["annotations"][ROLLED_BACK] = format!("{cause}, and again since; deploy again").into();
+        }
     }
     if let Some(cause) = &step.rollback {
         if step.record.has_lost_edit {

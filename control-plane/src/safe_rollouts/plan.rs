@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use xebec_model::workloads::rollback::STABLE_SECONDS;
 
 /// Its change in the pod template starts the rollout. A revision, because a hash would allow guessing a Secret.
 pub(super) const CONFIG_ANNOTATION: &str = "xebec.dev/config-revision";
 pub(super) const CONFIG_CHANGED: &str = "ConfigChanged";
-/// A pod without a readiness probe is ready for a moment before it crashes.
-pub(super) const STABLE_SECONDS: i64 = 10;
+pub(super) const UNDO_ADVICE: &str = "; to revert that: xebec undo";
 /// No undo is advised for more edits of one object.
 pub(super) const MAX_EDITS: usize = 10;
 
@@ -57,6 +57,8 @@ pub(super) struct Observed {
     pub(super) current: Version,
     /// The last version that served alone, if it was replaced since the last look.
     pub(super) replaced: Option<Version>,
+    /// Whether a pod has become unavailable since the last look, however briefly.
+    pub(super) has_dipped: bool,
     /// By names such as `ConfigMap settings`. The keys follow a colon, unless all are read.
     pub(super) config: BTreeMap<String, Content>,
     /// Why the pods of the template will not become ready.
@@ -140,6 +142,7 @@ pub(super) fn next(mut record: Record, observed: &Observed) -> Step {
         let template = Some(record.template.clone());
         return Step { template, event, is_retry: !record.has_lost_edit, record, rollback: None };
     }
+    let serves = serves && !(observed.has_dipped && matches!(record.phase, Phase::Rolling { .. }));
     let is_excused = |failure: &Failure| failure.lacks_only_room && record.has_enough(current);
     match (record.phase, observed.failure.as_ref().filter(|failure| !serves && !is_excused(failure))) {
         (Phase::Rolling { complete_since: Some(since), .. }, _) if serves && observed.now - since >= STABLE_SECONDS => {
@@ -294,11 +297,7 @@ impl Record {
         };
         entries.sort_unstable();
         let undo: String = entries.iter().rev().map(|entry| format!(" {entry}")).collect();
-        if undo.is_empty() {
-            undo
-        } else {
-            format!(". {} changed before it; to revert that: xebec undo{undo}", names(&self.changes))
-        }
+        if undo.is_empty() { undo } else { format!(". {} changed before it{UNDO_ADVICE}{undo}", names(&self.changes)) }
     }
 }
 

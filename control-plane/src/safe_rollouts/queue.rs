@@ -16,6 +16,7 @@ pub(super) struct Tracked {
     pub(super) kind: &'static Kind,
     pub(super) stored: Stored,
     pub(super) references: References,
+    pub(super) has_dipped: bool,
     pub(super) replaced: Option<Version>,
     /// The workload's first revision since it was last reconciled.
     pub(super) unseen_since: Option<u64>,
@@ -66,10 +67,12 @@ impl Queue {
             return;
         }
         let replaced = previous.map(|previous| observe::version(&previous.to_value()));
+        let has_dipped = replaced.as_ref().is_some_and(|old| old.available > observe::version(&workload).available);
         let replaced =
             replaced.filter(|old| old.is_alone && old.available > 0 && old.template != workload["spec"]["template"]);
         let tracked = Tracked {
             kind,
+            has_dipped: has_dipped || known.as_ref().is_some_and(|known| known.has_dipped),
             stored: stored.clone(),
             references: config::references(&workload),
             unseen_since: known.as_ref().and_then(|known| known.unseen_since).or(Some(stored.revision)),

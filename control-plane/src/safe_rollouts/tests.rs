@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::json;
+use xebec_model::workloads::rollback::STABLE_SECONDS;
 
 use super::plan::*;
 
@@ -78,6 +79,17 @@ fn failure_after_a_stable_rollout_changes_nothing() {
     workload.observed.now += STABLE_SECONDS;
     workload.step();
     assert_eq!(workload.crash(), "");
+}
+
+#[test]
+fn template_that_crashes_between_two_looks_is_not_healthy() {
+    let mut workload = Workload::healthy();
+    workload.observed.current.template = json!({"spec": "new"});
+    workload.step();
+    workload.observed.now += STABLE_SECONDS;
+    workload.observed.has_dipped = true;
+    workload.step();
+    assert!(workload.crash().starts_with("RolledBack"));
 }
 
 #[test]

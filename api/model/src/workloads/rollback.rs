@@ -9,6 +9,8 @@ pub const ROLLED_BACK: &str = "xebec.dev/rolled-back";
 /// Set while the failed `helm upgrade` still runs. `status.observedGeneration` stays behind meanwhile, because helm 3
 /// reads no condition, and would take the old pods for its own.
 pub const HELM_WAITS: &str = "xebec.dev/helm-waits";
+/// How long a template must serve to be healthy. A pod without a readiness probe is ready for a moment before it crashes.
+pub const STABLE_SECONDS: i64 = 10;
 
 /// Returns why the workload does not run what was last asked for.
 pub fn cause(workload: &Value) -> Option<&str> {

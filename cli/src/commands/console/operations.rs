@@ -154,12 +154,12 @@ async fn explain(session: &Session, reference: &Reference) -> Result<Value> {
     let kinds = Kinds::fetch(session).await?;
     let kind = kinds.find(&reference.resource)?;
     let object = session.get(session.target(kind, None, &reference.name), Representation::Object).await?;
-    let finding = why::explain(session, &kinds, kind, &object, &mut CrashLogs::blocking()).await?;
+    let mut finding = why::explain(session, &kinds, kind, &object, &mut CrashLogs::blocking()).await?;
     let state = match finding.state {
         Health::Healthy => "healthy",
         Health::Pending => "pending",
         Health::Unhealthy => "unhealthy",
     };
-    let change = why::last_change::explain(session, &kinds, kind, &object, &finding).await;
+    let change = why::last_change::explain(session, &kinds, kind, &object, &mut finding).await;
     Ok(json!({"state": state, "explanation": finding.explanation, "advice": finding.advice, "change": change}))
 }

@@ -107,14 +107,9 @@ impl Registry {
         cx: &RequestContext,
         scope: &Scope,
         options: &ListOptions,
-        objects: Vec<Stored>,
+        mut objects: Vec<Stored>,
     ) -> Result<Vec<Stored>, Status> {
-        let current = |stored: Stored| Stored {
-            object: crate::cache::to_current_form(scope.kind.stored(), stored.object),
-            ..stored
-        };
-        let objects = objects.into_iter().filter(|stored| options.labels.matches(&stored.object.meta().labels));
-        let objects = objects.map(current).collect();
+        objects.retain(|stored| options.labels.matches(&stored.object.meta().labels));
         let mut objects = self.components.reader.converter.all_in_version(scope.kind, objects, cx.deadline).await?;
         objects
             .retain(|stored| CachedObject::new(stored.clone()).matches(scope.kind, &options.labels, &options.fields));

@@ -24,13 +24,13 @@ const MAX_CHANGES: u32 = 50;
 const CRASH_LOOP_PAUSE: SignedDuration = SignedDuration::from_mins(10);
 
 /// Returns a sentence without its final period. The diagnosis stands without it, so errors are left out: an older
-/// master has no history.
+/// master has no history. The sentence replaces the advice to roll back, whose revision may be broken too.
 pub(in crate::commands) async fn explain(
     session: &Session,
     kinds: &Kinds,
     kind: &Kind,
     object: &Value,
-    found: &Finding,
+    found: &mut Finding,
 ) -> Option<String> {
     if found.state != Health::Unhealthy {
         return None;
@@ -42,7 +42,9 @@ pub(in crate::commands) async fn explain(
         Subject::Service(name) => search.for_objects(&[own, (kinds.find("services").ok()?, name)]).await,
         Subject::Itself => search.for_objects(&[own]).await,
     };
-    sentence.unwrap_or_default()
+    let sentence = sentence.ok()??;
+    found.advice.truncate(found.advice.find(super::rollout::ROLL_BACK).unwrap_or(usize::MAX));
+    Some(sentence)
 }
 
 struct Search<'a> {

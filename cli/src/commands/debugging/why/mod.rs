@@ -59,13 +59,14 @@ pub(crate) async fn run(connection: &Connection, arguments: WhyArguments) -> Res
         if let Some(result) = explained.count_value("explained", result)? {
             // The context may name another namespace than `default`.
             let is_explicit = connection.namespace.is_some() || arguments.filter.all_namespaces;
-            let result = if is_explicit && kind.namespaced {
+            let mut result = if is_explicit && kind.namespaced {
                 result.in_namespace(text(object, "/metadata/namespace"))
             } else {
                 result
             };
+            let change = last_change::explain(scoped, &kinds, kind, object, &mut result).await;
             print_finding(&print::qualified_name(kind, print::name(object)), &result)?;
-            if let Some(change) = last_change::explain(scoped, &kinds, kind, object, &result).await {
+            if let Some(change) = change {
                 print::line(&print::escape(&format!("{change}.")))?;
             }
         }

@@ -7,6 +7,8 @@ use super::finding::{Finding, Health};
 use super::pod_context::{condition, text};
 use super::workload::ready;
 
+pub(super) const ROLL_BACK: &str = ". To roll back: ";
+
 /// Explains how the workload's worst pod, diagnosed as `found`, affects the rollout. Returns `None` if that pod is not
 /// blocking a rollout.
 pub(super) fn explain(object: &Value, pod: &Value, found: &Finding) -> Option<Finding> {
@@ -31,8 +33,7 @@ pub(super) fn explain(object: &Value, pod: &Value, found: &Finding) -> Option<Fi
         return Some(Finding::pending(format!("is rolling out, {pods}"), found.advice.clone()));
     }
     let workload = format!("{}/{}", text(object, "/kind").to_lowercase(), text(object, "/metadata/name"));
-    let advice =
-        format!("{}. To roll back: `xebec rollout undo {workload}`", found.advice.trim_end_matches(['.', '?']));
+    let advice = format!("{}{ROLL_BACK}`xebec rollout undo {workload}`", found.advice.trim_end_matches(['.', '?']));
     Some(Finding::unhealthy(format!("has a stuck rollout, {pods}"), advice))
 }
 

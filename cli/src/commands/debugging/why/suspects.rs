@@ -28,6 +28,7 @@ pub(super) struct Suspect {
 
 /// The failure of a pod.
 pub(super) struct Trouble<'a> {
+    pod: &'a Value,
     explanation: &'a str,
     onset: Timestamp,
     /// When this pod or another of its workload last started well.
@@ -37,7 +38,7 @@ pub(super) struct Trouble<'a> {
 }
 
 impl<'a> Trouble<'a> {
-    pub(super) fn new(pod: &Value, siblings: &[Value], onset: Timestamp, explanation: &'a str) -> Trouble<'a> {
+    pub(super) fn new(pod: &'a Value, siblings: &[Value], onset: Timestamp, explanation: &'a str) -> Trouble<'a> {
         let created = text(pod, "/metadata/creationTimestamp").parse().ok();
         let own = created.filter(|created| {
             onset.duration_since(*created) > START_TIME && pod["metadata"]["generation"].as_u64() <= Some(1)
@@ -56,7 +57,14 @@ impl<'a> Trouble<'a> {
             ["pod-template-hash", "controller-revision-hash"].map(|key| pod["metadata"]["labels"][key].clone())
         };
         let has_good_template = own.is_some() || steady.any(|other| revision(other) == revision(pod));
-        Trouble { explanation, onset, worked, has_good_template, is_scheduled: pod["spec"]["nodeName"].is_string() }
+        Trouble {
+            pod,
+            explanation,
+            onset,
+            worked,
+            has_good_template,
+            is_scheduled: pod["spec"]["nodeName"].is_string(),
+        }
     }
 
     /// The objects that the diagnosis names, or else all that a started container reads.
@@ -90,6 +98,9 @@ impl<'a> Trouble<'a> {
         }
         let since = self.worked.map_or(self.onset.as_second() - MAX_DELAY.as_secs(), Timestamp::as_second);
         found.retain(|suspect| suspect.entry.time.as_second() > since);
+        if found.first().is_some_and(|first| !self.has_read(reference, first.entry.time)) {
+            found.clear();
+        }
         found
     }
 
@@ -98,6 +109,19 @@ impl<'a> Trouble<'a> {
         let has_start =
             found.len() == 1 || self.worked.is_some() || found.first().is_some_and(|first| first.entry.was_rolled_out);
         has_start && found.iter().all(|suspect| suspect.entry.time.as_second() <= self.onset.as_second())
+    }
+
+    /// A running container keeps its environment.
+    fn has_read(&self, reference: &Reference, changed: Timestamp) -> bool {
+        let is_older = |status: &Value| {
+            text(status, "/state/running/startedAt")
+                .parse()
+                .is_ok_and(|start: Timestamp| start.as_second() < changed.as_second())
+        };
+        let statuses = list(self.pod, "/status/containerStatuses");
+        statuses.is_empty()
+            || !statuses.iter().all(is_older)
+            || mentions(&self.pod["spec"]["volumes"].to_string(), &reference.name)
     }
 
     fn names(&self, reference: &Reference) -> bool {
@@ -211,7 +235,8 @@ mod tests {
         let running = json!({"restartCount": 0, "state": {"running": {"startedAt": at(100).to_string()}}});
         let old =
             json!({"status": {"conditions": [{"type": "Ready", "status": "True"}], "containerStatuses": [running]}});
-        let trouble = Trouble::new(&json!({"spec": {"nodeName": "w1"}}), &[old], at(200), explanation);
+        let pod = json!({"spec": {"nodeName": "w1"}});
+        let trouble = Trouble::new(&pod, &[old], at(200), explanation);
         let used = trouble.involved([Reference { to: Referent::ConfigMap, name: "settings".into() }].into());
         let found: Vec<_> =
             used.iter().flat_map(|used| trouble.in_reference(used, history.iter().map(entry).collect())).collect();

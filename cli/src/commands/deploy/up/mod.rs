@@ -214,6 +214,7 @@ impl ApplyResult<'_> {
         // Pods of the previous revision may be ready too.
         let rollout = rollout::status::rollout_status(&kind.plural, object).ok().filter(|(_, is_done)| !is_done);
         let finding = tree::adjust_for_progress(object, finding, rollout.map(|(message, _)| message));
+        let finding = readiness::on_probation(object, &finding, &pods, jiff::Timestamp::now()).unwrap_or(finding);
         let readiness = readiness::classify(object, &finding, &pods);
         let pods = pods.iter().map(|pod| (print::name(pod).to_owned(), why::quick_status(pod))).collect();
         Ok(ObjectStatus { name: print::qualified_name(kind, print::name(object)), finding, readiness, pods })

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use xebec_model::meta::conditions;
 use xebec_model::value::{list, text};
+use xebec_model::workloads::rollback;
 
 use crate::commands::debugging::why::{Finding, Health};
 
@@ -37,11 +38,22 @@ pub(super) fn classify(object: &Value, finding: &Finding, pods: &[Value]) -> Rea
     }
 }
 
+/// A safe rollout is still rolled back if a pod fails in its first seconds.
+pub(super) fn on_probation(object: &Value, finding: &Finding, pods: &[Value], now: jiff::Timestamp) -> Option<Finding> {
+    let mut ready =
+        pods.iter().filter_map(|pod| text(conditions::find(pod, "Ready")?, "/lastTransitionTime")?.parse().ok());
+    let is_early = ready.any(|since| now.duration_since(since).as_secs().abs() < rollback::STABLE_SECONDS);
+    (is_early
+        && finding.state == Health::Healthy
+        && object["metadata"]["annotations"][rollback::SAFE_ROLLOUT] == "true")
+        .then(|| Finding::pending("is ready, but may still be rolled back", "Wait a moment"))
+}
+
 fn has_failed(object: &Value) -> bool {
     match text(object, "/kind") {
         Some("Job") => conditions::is_true(object, "Failed"),
         Some("Pod") => object["status"]["phase"] == "Failed",
-        _ => xebec_model::workloads::rollback::cause(object).is_some(),
+        _ => rollback::cause(object).is_some(),
     }
 }
 

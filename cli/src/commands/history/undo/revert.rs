@@ -55,6 +55,13 @@ fn field(path: &str, versions: Versions<'_>, conflicts: &mut Vec<String>) -> Opt
     }
     if !path.ends_with(LAST_APPLIED) {
         conflicts.push(path.to_owned());
+    } else if let [Some(before), Some(after), Some(current)] =
+        versions.map(|text| serde_json::from_str::<Value>(text?.as_str()?).ok())
+    {
+        // kubectl's next apply removes only what this lists.
+        return Some(
+            format!("{}\n", Value::from(map("", [&before, &after, &current].map(Some), &mut Vec::new()))).into(),
+        );
     }
     current.cloned()
 }
@@ -132,6 +139,12 @@ mod tests {
             let expected = expected.map(env).map_err(|path| vec![path.to_owned()]);
             assert_eq!(revert(&env(before), &env(after), &env(current)), expected, "{before}, {after}, {current}");
         }
+    }
+
+    #[test]
+    fn last_applied_configuration_is_reverted_too() {
+        let applied = |items| json!({"metadata": {"annotations": {LAST_APPLIED: format!("{}\n", env(items))}}});
+        assert_eq!(revert(&applied("a1 b1"), &applied("a1 c1"), &applied("a2 c1")), Ok(applied("a2 b1")));
     }
 
     #[test]

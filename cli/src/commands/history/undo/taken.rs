@@ -8,7 +8,7 @@ use serde_json::Value;
 use xebec_model::meta::conditions;
 use xebec_model::pod::Phase;
 use xebec_model::value;
-use xebec_proto::v1::{HistoryAction, JournalRecord, ListHistoryRequest, Target};
+use xebec_proto::v1::{HistoryAction, JournalRecord, ListHistoryRequest, ListUsersRequest, Target};
 
 use super::super::timeline::{Entry, sides};
 use crate::client::Session;
@@ -63,6 +63,10 @@ pub(super) async fn find(session: &Session, target: &Target, entry: &Entry, root
     for (revision, object) in found {
         if has_finished(&object) {
             taken.warnings.push("finished Jobs and pods are left out, so that they do not run again".to_owned());
+        } else if let Some(user) = former_user(session, &object).await {
+            taken
+                .warnings
+                .push(format!("the role of user {user} is left out, because that user may have been revoked"));
         } else if object["kind"] == "Secret" {
             // Lists mask the values.
             let [whole, _] = sides(&session.history_entry(revision).await?.record.unwrap_or_default());
@@ -72,6 +76,17 @@ pub(super) async fn find(session: &Session, target: &Target, entry: &Entry, root
         }
     }
     Ok(taken)
+}
+
+/// Returns the name in a binding from `xebec user add`, unless that user is known to have this role still.
+async fn former_user<'a>(session: &Session, object: &'a Value) -> Option<&'a str> {
+    let name = print::name(object).strip_prefix("xebec:user:").filter(|_| object["kind"] == "RoleBinding")?;
+    let namespace = value::text(object, "/metadata/namespace")?.to_owned();
+    let listed = session.users().list_users(session.request(ListUsersRequest { namespace })).await;
+    let users = listed.map(|response| response.into_inner().users).unwrap_or_default();
+    let remains =
+        users.iter().any(|user| user.name == name && user.state == "valid" && object["roleRef"]["name"] == user.role);
+    (!remains).then_some(name)
 }
 
 /// Returns the deletions after a revision, oldest first, and whether there is a gap among them.
