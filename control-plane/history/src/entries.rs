@@ -55,6 +55,9 @@ impl Query {
 
     /// The newest revision at which an entry that the query asks for may have been dropped for lack of space.
     pub(crate) fn dropped_through(&self, reader: &Reader, viewer: &Viewer) -> Result<Option<u64>> {
+        if reader.coverage.dropped.is_empty() {
+            return Ok(None);
+        }
         let oldest = self.oldest(reader)?;
         let revisions = reader.coverage.dropped.iter().filter_map(|(prefix, dropped)| {
             let key = format!("{prefix}any");

@@ -1,4 +1,4 @@
-//! Tells the operator which masters' states differ, and what to do.
+//! Describes which masters' states differ, and what to do.
 
 use xebec_proto::v1;
 use xebec_store::{Divergence, Side, Store};

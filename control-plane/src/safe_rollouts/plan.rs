@@ -216,7 +216,7 @@ impl Record {
     /// When the rollout of this template began, if it is in progress.
     pub(super) fn rolling_since(&self, template: &Value) -> Option<i64> {
         let Phase::Rolling { since, .. } = self.phase else { return None };
-        (self.template == *template).then_some(since)
+        self.has_template(template).then_some(since)
     }
 
     pub(super) fn has_template(&self, template: &Value) -> bool {

@@ -37,7 +37,7 @@ impl IsolationMonitor {
         tokio::join!(self.move_watchers_on(), self.report_divergence());
     }
 
-    /// A silent watch tells its client that nothing has changed. One failed read may be just an election.
+    /// A client takes a silent watch to mean that nothing has changed. One failed read may be just an election.
     async fn move_watchers_on(&self) {
         let mut was_cut_off = false;
         loop {

@@ -1,4 +1,4 @@
-//! Tells a slow transfer from one that has stalled.
+//! Distinguishes a slow transfer from one that has stalled.
 //!
 //! One entry can take minutes on a slow link, and only the receiver knows that its bytes are arriving. So it counts the
 //! bytes of each connection, and reports them on the same connection. The reports also make the sender's keepalive pings

@@ -34,7 +34,6 @@ pub(super) struct Trouble<'a> {
     /// When this pod or another of its workload last started well.
     worked: Option<Timestamp>,
     has_good_template: bool,
-    is_scheduled: bool,
 }
 
 impl<'a> Trouble<'a> {
@@ -57,26 +56,19 @@ impl<'a> Trouble<'a> {
             ["pod-template-hash", "controller-revision-hash"].map(|key| pod["metadata"]["labels"][key].clone())
         };
         let has_good_template = own.is_some() || steady.any(|other| revision(other) == revision(pod));
-        Trouble {
-            pod,
-            explanation,
-            onset,
-            worked,
-            has_good_template,
-            is_scheduled: pod["spec"]["nodeName"].is_string(),
-        }
+        Trouble { pod, explanation, onset, worked, has_good_template }
     }
 
     /// The objects that the diagnosis names, or else all that a started container reads.
     pub(super) fn involved(&self, mut used: BTreeSet<Reference>) -> BTreeSet<Reference> {
         let names_any = used.iter().any(|reference| self.names(reference));
-        let may_be_any = !names_any && self.is_scheduled && !self.is_about_image();
+        let may_be_any = !names_any && self.is_scheduled() && !self.is_about_image();
         used.retain(|reference| self.names(reference) || (may_be_any && reference.to.is_content()));
         used
     }
 
     pub(super) fn in_template(&self, kind: &str, name: &str, entries: Vec<Entry>) -> Vec<Suspect> {
-        let matters = |Difference { path, .. }: &Difference| match self.is_scheduled {
+        let matters = |Difference { path, .. }: &Difference| match self.is_scheduled() {
             true => !self.is_about_image() || path.contains(".image") || path.ends_with(']'),
             false => ![".image", ".env", ".command", ".args", "Probe"].iter().any(|field| path.contains(field)),
         };
@@ -130,6 +122,10 @@ impl<'a> Trouble<'a> {
             .to_lowercase()
             .split_once(&kind.to_lowercase())
             .is_some_and(|(_, rest)| mentions(rest, &reference.name))
+    }
+
+    fn is_scheduled(&self) -> bool {
+        self.pod["spec"]["nodeName"].is_string()
     }
 
     fn is_about_image(&self) -> bool {
