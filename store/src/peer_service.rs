@@ -208,7 +208,7 @@ impl Peer for PeerService {
         let head = head.ok_or_else(|| Status::invalid_argument("the snapshot has no header"))?;
         let (vote, meta) =
             self.decode_leader_message(extensions.get(), &head, |(vote, _): &(Vote, SnapshotMeta)| *vote)?;
-        self.node.agreement.wait_until_asked(Some(vote.leader_id.node_id)).await;
+        self.node.agreement.wait_until_asked(None).await;
         if !self.node.agreement.follows(&vote, meta.last_log_id, std::iter::empty()) {
             return Err(diverged());
         }

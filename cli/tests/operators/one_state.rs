@@ -26,7 +26,7 @@ fn master_with_another_history_is_shut_out_and_keeps_its_writes() {
     masters.kill("m3");
     masters.create_config_map("m1", "only-on-m1");
     // A later write records that the first is committed.
-    masters.create_config_map("m1", "later");
+    masters.create_config_map("m1", "last-on-m1");
     masters.kill("m1");
     masters.kill("m2");
     fs::remove_dir_all(masters.dir("m2")).unwrap();
@@ -45,6 +45,7 @@ fn master_with_another_history_is_shut_out_and_keeps_its_writes() {
     let kept =
         until("the export", || fs::read(masters.dir("m1").join("diverged.snap")).map_err(|error| error.to_string()));
     assert!(String::from_utf8_lossy(&kept).contains("only-on-m1"));
+    assert!(String::from_utf8_lossy(&kept).contains("last-on-m1"));
     masters.run("m2", &["cluster", "remove-member", "m1"]);
     wait_for_output(&masters, "m2", &["cluster", "status", "-o", "json"], r#""divergence": null"#);
 }

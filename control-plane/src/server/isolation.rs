@@ -80,7 +80,7 @@ impl IsolationMonitor {
 fn save_state(store: &Store, path: &Path) -> io::Result<()> {
     let partial = path.with_added_extension("part");
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-    let mut chunks = store.export();
+    let mut chunks = store.export_whole_log().map_err(io::Error::other)?;
     while let Some(chunk) = chunks.blocking_recv() {
         file.write_all(&chunk?)?;
     }

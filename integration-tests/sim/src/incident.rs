@@ -44,6 +44,10 @@ pub enum Incident {
     SlowSnapshot,
     /// Round trips take half a second.
     FarApart,
+    /// The latest writes to the log are gone, and so is the record of its end.
+    LostWritesAndMark,
+    /// A member returns from a fork after the others have purged their logs and restarted.
+    ForkBeyondLog,
 }
 
 impl Incident {
@@ -52,9 +56,12 @@ impl Incident {
         simulated(seed, move || {
             let mut scene = Scene::new(seed);
             match self {
-                Incident::LostSegment | Incident::ZeroedSegment | Incident::LostWrites => scene.lose_log(self),
+                Incident::LostSegment
+                | Incident::ZeroedSegment
+                | Incident::LostWrites
+                | Incident::LostWritesAndMark => scene.lose_log(self),
                 Incident::OldDisk => scene.return_with_old_disk(),
-                Incident::ForkWhileDown | Incident::ForkWhileCutOff => scene.fork(self),
+                Incident::ForkWhileDown | Incident::ForkWhileCutOff | Incident::ForkBeyondLog => scene.fork(self),
                 Incident::DamagedSnapshot | Incident::LostSnapshot => scene.lose_snapshot(self),
                 Incident::SlowEntries | Incident::SlowSnapshot => scene.catch_up_slowly(self),
                 Incident::FarApart => scene.move_apart(),
@@ -90,7 +97,7 @@ impl Scene {
         let newest = newest_file(&disk, "seg");
         let length = disk.open(&newest).and_then(|file| file.length()).expect("the segment exists");
         let mut contents = vec![0; length as usize];
-        if let Some(file) = old.open(&newest).ok().filter(|_| incident == Incident::LostWrites) {
+        if let Some(file) = old.open(&newest).ok().filter(|_| incident != Incident::ZeroedSegment) {
             file.read_at(0, &mut contents).expect("segments keep their size");
         }
         let damaged = match incident {
@@ -98,6 +105,10 @@ impl Scene {
             _ => disk.open(&newest).and_then(|file| file.write_at(0, &contents)),
         };
         damaged.expect("the segment exists");
+        if incident == Incident::LostWritesAndMark {
+            let mark = disk.paths().into_iter().find(|path| path.ends_with("log-end")).expect("the mark exists");
+            disk.remove(&mark).expect("the mark exists");
+        }
         self.start(&[2, 3], 3);
         assert!(!self.put(3, "after", 1), "a member without its log made a majority");
         self.start(&[1], 3);
@@ -115,13 +126,20 @@ impl Scene {
     fn fork(&mut self, incident: Incident) {
         let old = self.write_without_third();
         self.cluster.seat(2).disk.replace(old);
-        if incident == Incident::ForkWhileDown {
-            self.stop(1);
-        } else {
+        if incident == Incident::ForkWhileCutOff {
             self.cluster.partition_both_ways(&[1], &[2, 3], Duration::MAX);
+        } else {
+            self.stop(1);
         }
         self.start(&[2, 3], 3);
         self.put_several(2, "after", 1);
+        if incident == Incident::ForkBeyondLog {
+            assert!((0..40).all(|_| self.put(2, "after", 1)));
+            self.purge_log(2);
+            self.stop(2);
+            self.stop(3);
+            self.start(&[2, 3], 3);
+        }
         self.cluster.heal();
         self.wait(10);
         for _ in 0..2 {

@@ -140,11 +140,12 @@ fn masters_on_two_continents_keep_their_leader() {
 #[test]
 fn incident_that_shortens_a_log_loses_no_write() {
     assert_survived(&[Incident::LostSegment, Incident::ZeroedSegment, Incident::LostWrites, Incident::OldDisk], 3);
+    assert_survived(&[Incident::LostWritesAndMark], 1);
 }
 
 #[test]
 fn incident_that_forks_the_history_stops_the_minority() {
-    assert_survived(&[Incident::ForkWhileDown, Incident::ForkWhileCutOff], 3);
+    assert_survived(&[Incident::ForkWhileDown, Incident::ForkWhileCutOff, Incident::ForkBeyondLog], 3);
 }
 
 #[test]

@@ -180,6 +180,14 @@ impl Store {
         (image.state.revision(), archive::export(image, &self.core.cluster_id))
     }
 
+    /// Like [`Store::export`], but includes the log entries that are not known to be committed. For a member that has
+    /// diverged and can never learn that. Blocking.
+    pub fn export_whole_log(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, StoreError> {
+        let mut image = self.core.applied_state.image();
+        archive::replay_log(&self.core.wal, Arc::make_mut(&mut image))?;
+        Ok(archive::export(image, &self.core.cluster_id))
+    }
+
     /// Registers this member's metrics, under etcd's names where the meaning is the same.
     pub fn register_metrics(&self, registry: &mut Registry) {
         collector::register(&self.core, registry);

@@ -71,6 +71,7 @@ async fn start(
     let Recovered { wal, snapshots, backend, checkpointed: held, newest, lock } = recovered;
     let (snapshots, clock) = (Arc::new(snapshots), LeaderClock::new(config.world.clock.clone()));
     let applied_state = Arc::new(AppliedState::new(newest, config.observer.clone(), clock, config.tuning.watch_bytes));
+    applied_state.trail().resume(comparison::saved_terms(&*config.world.disk, &config.data_dir));
     let peers = Arc::new(peers_of(&config));
     let elections = Arc::new(Elections::new(config.tuning.timing));
     let findings = comparison::saved_findings(&*config.world.disk, &config.data_dir)?;

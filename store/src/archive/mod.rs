@@ -11,6 +11,7 @@ mod rebuild;
 mod summary;
 
 pub(crate) use export::export;
+pub(crate) use rebuild::replay_log;
 pub use rebuild::{RebuildOptions, recover, recover_with_floor, restore};
 pub use summary::{KeyUsage, SavedState, StateSummary, inspect};
 

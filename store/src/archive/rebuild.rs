@@ -98,7 +98,7 @@ pub async fn recover_with_floor(to: &RebuildOptions, floor: u64) -> Result<State
     Ok(summary)
 }
 
-fn replay_log(wal: &Wal, image: &mut StateImage) -> Result<(), StoreError> {
+pub(crate) fn replay_log(wal: &Wal, image: &mut StateImage) -> Result<(), StoreError> {
     let instruments = Instruments::new(&Tuning::default());
     let end = wal.extent().last.map_or(0, |last| last.index + 1);
     loop {

@@ -1,5 +1,5 @@
 //! Compares this member's state with the others', at its start and then every few seconds. A comparison is one small
-//! message each way, and writes nothing unless it finds a difference. `raft/agreement.rs` has the consequences.
+//! message each way, and writes only after a difference or an election. `raft/agreement.rs` has the consequences.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,12 +17,13 @@ use crate::error::StoreError;
 use crate::member::Member;
 use crate::raft::RaftNode;
 use crate::raft::agreement::Findings;
-use crate::state::{Position, Verdict};
+use crate::state::{Position, TermBounds, Verdict};
 use crate::status::{Divergence, Side};
 use crate::transport::{ChannelKind, Peers};
 use crate::wal::EntryId;
 
 const FILE: &str = "diverged.json";
+const TERMS_FILE: &str = "terms";
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Nothing else dials a member that differs, and a reinstalled one listens only briefly for its cluster.
 const INTERVAL_WHILE_DIVERGED: Duration = Duration::from_millis(300);
@@ -32,6 +33,11 @@ pub(crate) fn saved_findings(disk: &dyn Disk, dir: &Path) -> Result<Findings, St
     let Some(bytes) = small_file::read(disk, dir, FILE)? else { return Ok(Findings::default()) };
     serde_json::from_slice(&bytes)
         .map_err(|error| StoreError::Corrupt { path: dir.join(FILE), reason: error.to_string() })
+}
+
+pub(crate) fn saved_terms(disk: &dyn Disk, dir: &Path) -> TermBounds {
+    let bytes = small_file::read(disk, dir, TERMS_FILE).ok().flatten();
+    bytes.and_then(|bytes| TermBounds::decode(&bytes)).unwrap_or_default()
 }
 
 pub(crate) struct Comparison {
@@ -52,16 +58,25 @@ impl Comparison {
         let mut leadership = self.node.leadership.clone();
         let mut save_failures = FailureStreak::default();
         let mut behind = FailureStreak::default();
+        let mut terms = saved_terms(&*disk, &dir);
         loop {
             let current = findings.borrow_and_update().clone();
             if current != saved {
-                match save(disk.clone(), dir.clone(), &current).await {
+                let bytes = serde_json::to_vec(&current).expect("numbers always serialize");
+                match save(disk.clone(), dir.clone(), FILE, bytes).await {
                     Ok(()) => saved = current,
                     Err(error) => log_retry!(save_failures, ?error, "cannot record which members have diverged"),
                 }
             }
             join_all(self.others().iter().map(|other| self.compare_with(other))).await;
             self.warn_if_behind(&mut behind);
+            let current = self.node.agreement.terms();
+            if current != terms {
+                match save(disk.clone(), dir.clone(), TERMS_FILE, current.encode()).await {
+                    Ok(()) => terms = current,
+                    Err(error) => log_retry!(save_failures, ?error, "cannot record the changes of leader"),
+                }
+            }
             tokio::select! {
                 () = sleep(if self.divergence().is_some() { INTERVAL_WHILE_DIVERGED } else { INTERVAL }) => {}
                 Ok(()) = findings.changed() => {}
@@ -153,8 +168,7 @@ impl Comparison {
     }
 }
 
-async fn save(disk: Arc<dyn Disk>, dir: PathBuf, findings: &Findings) -> std::io::Result<()> {
-    let bytes = serde_json::to_vec(findings)?;
+async fn save(disk: Arc<dyn Disk>, dir: PathBuf, name: &'static str, bytes: Vec<u8>) -> std::io::Result<()> {
     let workers = disk.workers();
-    workers.run(move || small_file::write(&*disk, &dir, FILE, &bytes)).await?.map_err(std::io::Error::other)
+    workers.run(move || small_file::write(&*disk, &dir, name, &bytes)).await?.map_err(std::io::Error::other)
 }

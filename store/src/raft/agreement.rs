@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::protocol::codec::{entry_id, saved_vote};
 use crate::protocol::types::{LogId, Vote};
-use crate::state::{AppliedState, Position, Verdict};
+use crate::state::{AppliedState, Position, TermBounds, Verdict};
 use crate::status::Side;
 use crate::wal::{EntryId, Wal};
 
@@ -102,6 +102,10 @@ impl Agreement {
 
     pub(crate) fn position(&self) -> Option<Position> {
         self.applied_state.trail().latest()
+    }
+
+    pub(crate) fn terms(&self) -> TermBounds {
+        self.applied_state.trail().terms.clone()
     }
 
     pub(crate) fn judge(&self, other: Position) -> Verdict {

@@ -1,4 +1,4 @@
-//! The identity of a data directory. It is written once and verified on every start, so that disks cannot be swapped
+//! The identity of a data directory. It is verified on every start, so that disks cannot be swapped
 //! between members or clusters.
 //!
 //! A member ID is generated for its directory and never outlives it, so it also serves as the disk's epoch: an empty
@@ -19,6 +19,9 @@ pub(crate) struct Identity {
     format: u32,
     cluster_id: String,
     node_id: u64,
+    /// Whether the directory must have an end mark. Those of older releases have none.
+    #[serde(default)]
+    pub(super) has_end_mark: bool,
 }
 
 /// The file's contents. The checksum prevents a bit flip from changing the identity.
@@ -49,7 +52,11 @@ impl Identity {
     }
 
     pub(crate) fn new(cluster_id: &str, node_id: u64) -> Identity {
-        Identity { format: 1, cluster_id: cluster_id.to_owned(), node_id }
+        Identity { format: 1, cluster_id: cluster_id.to_owned(), node_id, has_end_mark: false }
+    }
+
+    pub(super) fn with_end_mark(&self, has_end_mark: bool) -> Identity {
+        Identity { has_end_mark, ..self.clone() }
     }
 
     pub(crate) fn cluster_id(&self) -> &str {
@@ -62,7 +69,7 @@ impl Identity {
 
     /// Fails with `WrongDisk` unless this identity equals `expected_identity`.
     pub(crate) fn check(&self, expected_identity: &Identity, dir: &Path) -> Result<(), StoreError> {
-        if self == expected_identity {
+        if *self == expected_identity.with_end_mark(self.has_end_mark) {
             return Ok(());
         }
         Err(StoreError::WrongDisk {

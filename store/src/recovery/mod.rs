@@ -58,6 +58,7 @@ pub(crate) fn claim_and_recover(
     let lock = lock(&*disks.rest, dir)?;
     let found = identity::read(&*disks.rest, dir)?;
     let is_used = found.is_some();
+    let had_mark = found.as_ref().is_some_and(|found| found.has_end_mark);
     let has_log = has_log(disks, dir)?;
     match found {
         Some(found) => found.check(expected, dir)?,
@@ -68,11 +69,24 @@ pub(crate) fn claim_and_recover(
         return Err(StoreError::Emptied { path: dir.join("wal"), node_id: expected.node_id() });
     }
     let mark = EndMark::open(&*disks.rest, dir, !has_log);
-    let recovered = recover(disks, dir, expected.cluster_id(), options, mark, lock)?;
+    let is_mark_lost = had_mark && !mark.is_valid();
+    // A new mark would hide the loss from the next start.
+    let mark = if is_mark_lost { EndMark::default() } else { mark };
+    let recovered = recover(disks, dir, expected.cluster_id(), options, mark.clone(), lock)?;
     check_log_reaches_checkpoint(dir, &recovered)?;
+    // The only member has no better log to turn to.
+    if is_mark_lost && recovered.newest.membership.nodes().count() != 1 {
+        let reason = "`log-end` is missing or damaged, so the log may have lost its end too".to_owned();
+        return Err(StoreError::Corrupt { path: dir.to_owned(), reason });
+    }
+    let current = expected.with_end_mark(mark.sync() && mark.is_valid());
     if !is_used {
         // Written after the log, so that an identity file proves that a log existed.
-        identity::write(&*disks.rest, dir, expected)?;
+        identity::write(&*disks.rest, dir, &current)?;
+    } else if current.has_end_mark != had_mark
+        && let Err(error) = identity::write(&*disks.rest, dir, &current)
+    {
+        tracing::warn!(%error, "cannot record whether the log has an end mark");
     }
     Ok(recovered)
 }

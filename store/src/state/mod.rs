@@ -8,6 +8,7 @@ mod image;
 mod leader_clock;
 mod observer;
 mod ring;
+mod terms;
 mod trail;
 
 pub(crate) use applied::{AppliedChanges, AppliedState};
@@ -16,4 +17,5 @@ pub(crate) use image::StateImage;
 pub(crate) use leader_clock::LeaderClock;
 pub use observer::{ApplyObserver, NoObserver};
 pub(crate) use ring::{Batch, RingLookup};
+pub(crate) use terms::TermBounds;
 pub(crate) use trail::{Position, Verdict};

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::StateImage;
+use super::terms::{TermBounds, contradicts};
 use crate::protocol::codec::entry_id;
 use crate::wal::EntryId;
 
@@ -31,40 +32,50 @@ pub(crate) enum Verdict {
     Unknown,
 }
 
-/// Positions with consecutive indexes.
-pub(crate) struct Trail(VecDeque<Position>);
+pub(crate) struct Trail {
+    /// With consecutive indexes.
+    recent: VecDeque<Position>,
+    pub(crate) terms: TermBounds,
+}
 
 impl Trail {
     pub(super) fn starting_at(image: &StateImage) -> Trail {
-        Trail(Position::of(image).into_iter().collect())
+        Trail { recent: Position::of(image).into_iter().collect(), terms: TermBounds::default() }
+    }
+
+    pub(crate) fn resume(&mut self, saved: TermBounds) {
+        self.terms = self.latest().map(|latest| saved.up_to(latest.id)).unwrap_or_default();
     }
 
     pub(super) fn extend(&mut self, positions: Vec<Position>) {
         for position in positions {
-            if self.0.len() == MAX_POSITIONS {
-                self.0.pop_front();
+            if let Some(previous) = self.latest() {
+                self.terms.record(previous.id, position.id);
             }
-            self.0.push_back(position);
+            if self.recent.len() == MAX_POSITIONS {
+                self.recent.pop_front();
+            }
+            self.recent.push_back(position);
         }
     }
 
     pub(crate) fn latest(&self) -> Option<Position> {
-        self.0.back().copied()
+        self.recent.back().copied()
     }
 
     /// For an older position, `ancestor` finds the entry at its index, given the latest applied entry.
     pub(crate) fn judge(&self, other: Position, ancestor: impl FnOnce(EntryId) -> Option<EntryId>) -> Verdict {
         let Some(latest) = self.latest() else { return Verdict::Unknown };
-        // Within one history, IDs grow with their indexes.
-        if latest.id.cmp(&other.id) != latest.id.index.cmp(&other.id.index) {
+        if contradicts(latest.id, other.id) {
             return Verdict::Different;
         }
         if other.id.index > latest.id.index {
             return Verdict::Unknown;
         }
-        let recent = self.0.binary_search_by_key(&other.id.index, |own| own.id.index).ok().map(|at| self.0[at]);
+        let recent =
+            self.recent.binary_search_by_key(&other.id.index, |own| own.id.index).ok().map(|at| self.recent[at]);
         let Some(own) = recent.or_else(|| ancestor(latest.id).map(|id| Position { id, hash: None })) else {
-            return Verdict::Unknown;
+            return if self.terms.exclude(other.id) { Verdict::Different } else { Verdict::Unknown };
         };
         match own.hash.zip(other.hash) {
             _ if own.id != other.id => Verdict::Different,
@@ -86,7 +97,7 @@ mod tests {
 
     #[test]
     fn only_a_contradiction_is_a_difference() {
-        let trail = Trail([at(2, 10, Some(7)), at(3, 11, Some(8))].into());
+        let trail = Trail { recent: [at(2, 10, Some(7)), at(3, 11, Some(8))].into(), terms: TermBounds::default() };
         let cases = [
             (at(2, 10, Some(7)), Same),
             (at(2, 10, Some(9)), Different),

@@ -189,3 +189,15 @@ async fn checkpoint_reveals_an_old_log_without_an_end_mark() {
     let error = cluster.start(1).await.map(drop).unwrap_err();
     assert!(matches!(&error, StoreError::Corrupt { reason, .. } if reason.starts_with("the log ends")), "{error:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_member_starts_without_its_end_mark() {
+    let mut cluster = TestCluster::with_voters(1, Tuning::default()).await;
+    cluster.write(1, "/k", "acknowledged").await.unwrap();
+    cluster.shutdown(1).await;
+    std::fs::remove_file(cluster.data_dir(1).join("log-end")).unwrap();
+    for _ in 0..2 {
+        assert!(cluster.start(1).await.unwrap().state().get(b"/k").is_some());
+        cluster.shutdown(1).await;
+    }
+}

@@ -19,7 +19,7 @@ pub(super) struct LogEnd {
 }
 
 /// The default records nothing.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct EndMark(Option<Arc<dyn DiskFile>>);
 
 impl EndMark {
@@ -33,6 +33,10 @@ impl EndMark {
             opened => opened,
         };
         EndMark(opened.inspect_err(|error| tracing::warn!(%error, "cannot record where the log ends")).ok())
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        self.read().is_some()
     }
 
     /// Returns `None` if the mark is new or damaged.
@@ -50,10 +54,10 @@ impl EndMark {
         }
     }
 
-    pub(super) fn sync(&self) {
-        if let Some(Err(error)) = self.0.as_ref().map(|file| file.sync()) {
-            tracing::warn!(%error, "cannot record where the log ends");
-        }
+    /// Returns whether the mark is durable.
+    pub(crate) fn sync(&self) -> bool {
+        let Some(file) = &self.0 else { return false };
+        file.sync().inspect_err(|error| tracing::warn!(%error, "cannot record where the log ends")).is_ok()
     }
 }
 

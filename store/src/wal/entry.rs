@@ -28,7 +28,7 @@ pub(crate) struct SavedVote {
 }
 
 impl EntryId {
-    pub(super) fn encode(self) -> [u8; 24] {
+    pub(crate) fn encode(self) -> [u8; 24] {
         let mut bytes = [0; 24];
         bytes[..8].copy_from_slice(&self.term.to_le_bytes());
         bytes[8..16].copy_from_slice(&self.node.to_le_bytes());
@@ -36,7 +36,7 @@ impl EntryId {
         bytes
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Option<EntryId> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<EntryId> {
         Some(EntryId { term: read_u64(bytes, 0)?, node: read_u64(bytes, 8)?, index: read_u64(bytes, 16)? })
     }
 }
