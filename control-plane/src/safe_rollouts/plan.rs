@@ -85,6 +85,8 @@ pub(super) struct Record {
     reverted: Option<Value>,
     /// Whether an edit of the template was taken back, so that no change of configuration is the repair.
     pub(super) has_lost_edit: bool,
+    /// How many edits of the template a rollback would take back.
+    edits: u32,
     pub(super) phase: Phase,
 }
 
@@ -185,6 +187,11 @@ fn fail(mut record: Record, cause: &str, observed: &Observed) -> Step {
     record.reverted = Some(failed);
     record.phase = Phase::Reverting;
     let mut cause = cause.to_owned();
+    // A later edit may depend on the broken one, so it is not tried alone.
+    let edits = std::mem::take(&mut record.edits);
+    if is_edit && edits > 1 {
+        cause += &format!(". All {edits} edits since the healthy template were taken back; see xebec history");
+    }
     if is_edit && reconfigured != healthy && !record.changes.is_empty() {
         // The configuration may be innocent, so it gets a rollout of its own.
         record.template = reconfigured;
@@ -240,6 +247,7 @@ impl Record {
         }
         self.template = observed.current.template.clone();
         self.has_lost_edit = false;
+        self.edits = self.edits.saturating_add(1);
         self.begin(observed.replaced.as_ref(), observed);
         if is_first && self.healthy.is_none() && self.is_served_by(&observed.current) {
             self.mark_healthy(&observed.current);
@@ -263,6 +271,7 @@ impl Record {
         }
         self.healthy = Some(version.template.clone());
         self.healthy_source = Some(version.source.clone());
+        self.edits = 0;
         self.phase = Phase::Settled;
     }
 

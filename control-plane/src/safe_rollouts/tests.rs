@@ -72,6 +72,15 @@ fn broken_template_goes_back_once() {
 }
 
 #[test]
+fn rollback_names_further_edits_that_it_takes_back() {
+    let mut workload = Workload::healthy();
+    workload.observed.current = Version { is_alone: false, ..serving("bad") };
+    workload.step();
+    workload.observed.current.template = json!({"spec": "bad, and more"});
+    assert!(workload.crash().contains("All 2 edits since the healthy template were taken back"));
+}
+
+#[test]
 fn failure_after_a_stable_rollout_changes_nothing() {
     let mut workload = Workload::healthy();
     workload.observed.current.template = json!({"spec": "new"});

@@ -35,8 +35,24 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
         let running = pipelines
             .each_ref()
             .map(|pipeline| scope.spawn(|| pipeline.check(&xebec).context(pipeline.name.to_owned())));
+        late_crash(&xebec)?;
         running.into_iter().try_for_each(|thread| thread.join().map_err(|_| anyhow!("a pipeline has panicked"))?)
     })
+}
+
+fn late_crash(xebec: &Client) -> Result<()> {
+    let status = ["rollout", "status", "deployment/late", "--timeout=150s"];
+    xebec.run(&["create", "deployment", "late", "--image", BUSYBOX, "--", "sleep", "3600"])?;
+    xebec.run(&["annotate", "deployment/late", "xebec.dev/safe-rollout=true"])?;
+    xebec.run(&status)?;
+    let patch = json!([
+        {"op": "add", "path": "/metadata/annotations/xebec.dev~1safe-rollout-timeout", "value": "5s"},
+        {"op": "replace", "path": "/spec/template/spec/containers/0/command/1", "value": "4"},
+    ]);
+    xebec.run(&["patch", "deployment/late", "--type=json", "-p", &patch.to_string()])?;
+    let failed = xebec.try_run(&status)?;
+    ensure!(failed.code == 1 && !failed.errors.contains("timed out"), "{}{}", failed.output, failed.errors);
+    xebec.run(&["delete", "deployment/late"]).map(drop)
 }
 
 impl Pipeline<'_> {

@@ -15,10 +15,10 @@ use xebec_proto::v1::Representation;
 use crate::args::{
     Connection, DryRun, MutationFlags, ObjectSelection, RolloutChangeArguments, RolloutCommand, RolloutStatusArguments,
 };
-use crate::client::Session;
+use crate::client::{Kinds, Session};
 use crate::commands::poll::poll_until;
 use crate::commands::selection::{SelectedObject, choose};
-use crate::commands::show_as;
+use crate::commands::{pods, show_as};
 use crate::print;
 
 /// The template annotation that kubectl sets to restart the pods.
@@ -54,6 +54,7 @@ async fn status(connection: &Connection, arguments: RolloutStatusArguments) -> R
 
 /// The masters take up to this long to notice a new attempt after a rollback.
 pub(super) const RETRY_NOTICE: std::time::Duration = std::time::Duration::from_secs(3);
+const PROBATION_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Options of `rollout status`.
 struct WatchOptions {
@@ -66,7 +67,8 @@ struct WatchOptions {
 /// Watches a rollout, printing each new status once.
 async fn follow(session: &Session, selected: &SelectedObject, options: &WatchOptions) -> Result<&'static str> {
     let first = session.get(selected.target.clone(), Representation::Object).await?;
-    if options.watch && first["metadata"]["annotations"][rollback::SAFE_ROLLOUT] == "true" {
+    let is_safe = options.watch && first["metadata"]["annotations"][rollback::SAFE_ROLLOUT] == "true";
+    if is_safe {
         // A change of configuration may be about to start a rollout.
         tokio::time::sleep(RETRY_NOTICE / 2).await;
     }
@@ -76,18 +78,36 @@ async fn follow(session: &Session, selected: &SelectedObject, options: &WatchOpt
         poll_until(session, &selected.target, Some(Instant::now() + RETRY_NOTICE), is_retried).await?;
     }
     let mut last_status = String::new();
-    let ended = poll_until(session, &selected.target, options.deadline, |object| {
-        let object = object.context("object has been deleted")?;
-        check_revision(&object, options.revision)?;
-        let (text, done) = status::rollout_status(&selected.target.resource, &object)?;
-        if text != last_status {
-            print::line(&print::escape(&text))?;
-            last_status = text;
+    let mut show = |text: &str| -> Result<()> {
+        if std::mem::replace(&mut last_status, text.to_owned()) != text {
+            print::line(&print::escape(text))?;
         }
-        Ok((done || !options.watch).then_some(()))
-    });
-    ensure!(ended.await?.is_some(), "timed out waiting for the condition");
-    Ok("shown")
+        Ok(())
+    };
+    loop {
+        let ended = poll_until(session, &selected.target, options.deadline, |object| {
+            let object = object.context("object has been deleted")?;
+            check_revision(&object, options.revision)?;
+            let (text, done) = status::rollout_status(&selected.target.resource, &object)?;
+            if done || !options.watch { Ok(Some((text, object))) } else { show(&text).map(|()| None) }
+        });
+        let (text, object) = ended.await?.context("timed out waiting for the condition")?;
+        let has_time = options.deadline.is_none_or(|deadline| Instant::now() < deadline);
+        // A user who may not list pods gets the answer that kubectl gives.
+        if !(is_safe && has_time && is_on_probation(session, selected, &object).await.unwrap_or(false)) {
+            return show(&text).map(|()| "shown");
+        }
+        show("Waiting for the new pods to stay ready...")?;
+        tokio::time::sleep(PROBATION_INTERVAL).await;
+    }
+}
+
+async fn is_on_probation(session: &Session, selected: &SelectedObject, object: &Value) -> Result<bool> {
+    let kinds = Kinds::fetch(session).await?;
+    let selector = pods::selector_of(kinds.find(&selected.target.resource)?, object)?;
+    let mut pods = pods::labelled(&session.in_namespace(&selected.target.namespace), &kinds, selector).await?;
+    pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+    Ok(status::is_on_probation(object, &pods, jiff::Timestamp::now()))
 }
 
 /// Fails if `--revision` is no longer the Deployment's current revision.

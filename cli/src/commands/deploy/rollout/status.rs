@@ -2,10 +2,12 @@
 
 use anyhow::{Result, bail, ensure};
 use serde_json::Value;
+use xebec_model::meta::conditions;
+use xebec_model::workloads::rollback;
 
 /// Returns the status message, and whether the rollout is complete.
 pub(crate) fn rollout_status(resource: &str, object: &Value) -> Result<(String, bool)> {
-    if let Some(cause) = xebec_model::workloads::rollback::cause(object) {
+    if let Some(cause) = rollback::cause(object) {
         bail!("the rollout of {} failed and was rolled back: {cause}", object["metadata"]["name"]);
     }
     match resource {
@@ -14,6 +16,14 @@ pub(crate) fn rollout_status(resource: &str, object: &Value) -> Result<(String, 
         "statefulsets" => stateful_set(object),
         other => bail!("no status viewer has been implemented for {other}"),
     }
+}
+
+/// A safe rollout is still rolled back if a pod fails in its first seconds.
+pub(crate) fn is_on_probation(object: &Value, pods: &[Value], now: jiff::Timestamp) -> bool {
+    let mut ready =
+        pods.iter().filter_map(|pod| conditions::find(pod, "Ready")?["lastTransitionTime"].as_str()?.parse().ok());
+    object["metadata"]["annotations"][rollback::SAFE_ROLLOUT] == "true"
+        && ready.any(|since| now.duration_since(since).as_secs().abs() < rollback::STABLE_SECONDS)
 }
 
 fn number(value: &Value) -> i64 {

@@ -8,6 +8,7 @@ use xebec_model::value::{list, text};
 use xebec_model::workloads::rollback;
 
 use crate::commands::debugging::why::{Finding, Health};
+use crate::commands::deploy::rollout::status::is_on_probation;
 
 /// Condition types that report the readiness of a custom resource. The first one present is used.
 const READY_CONDITIONS: [&str; 2] = ["Ready", "Available"];
@@ -38,14 +39,8 @@ pub(super) fn classify(object: &Value, finding: &Finding, pods: &[Value]) -> Rea
     }
 }
 
-/// A safe rollout is still rolled back if a pod fails in its first seconds.
 pub(super) fn on_probation(object: &Value, finding: &Finding, pods: &[Value], now: jiff::Timestamp) -> Option<Finding> {
-    let mut ready =
-        pods.iter().filter_map(|pod| text(conditions::find(pod, "Ready")?, "/lastTransitionTime")?.parse().ok());
-    let is_early = ready.any(|since| now.duration_since(since).as_secs().abs() < rollback::STABLE_SECONDS);
-    (is_early
-        && finding.state == Health::Healthy
-        && object["metadata"]["annotations"][rollback::SAFE_ROLLOUT] == "true")
+    (finding.state == Health::Healthy && is_on_probation(object, pods, now))
         .then(|| Finding::pending("is ready, but may still be rolled back", "Wait a moment"))
 }
 
