@@ -15,7 +15,7 @@ use crate::{cargo, tools};
 
 const VERSION: &str = "0.51.0";
 /// The release to compare with.
-const BASELINE: &str = "aab67e90";
+pub(crate) const BASELINE: &str = "aab67e90";
 /// The beginnings of findings that the changelog explains.
 const ACCEPTED: &[&str] = &[];
 /// The settings that the tool itself uses, because rustdoc's JSON output is unstable.

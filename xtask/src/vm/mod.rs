@@ -30,7 +30,7 @@ pub(crate) struct Options {
     /// The Debian package to test [default: built as by `cargo xtask package --this-architecture`]
     #[arg(long, value_name = "FILE")]
     pub(crate) package: Option<PathBuf>,
-    /// The binary of release 8f60ec3c to upgrade from [default: built from the repository's history]
+    /// The binary of the last release to upgrade from [default: built from the repository's history]
     #[arg(long, value_name = "FILE")]
     pub(crate) from: Option<PathBuf>,
     /// Test only this Debian release, 12 or 13 [default: 12, and 13 if this machine's mirror has it]
@@ -41,7 +41,7 @@ pub(crate) struct Options {
     pub(crate) yes: bool,
 }
 
-const EARLIER_RELEASE: &str = "8f60ec3c";
+const EARLIER_RELEASE: &str = crate::exports::BASELINE;
 const DEBIAN_RELEASES: [(u32, &str); 2] = [(12, "bookworm"), (13, "trixie")];
 /// Timeout for one check or a shutdown. Longer than the timeouts inside the machine, because those fail with
 /// diagnostics.

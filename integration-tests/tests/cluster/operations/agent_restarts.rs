@@ -29,8 +29,10 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     client.run_with_input(&["create", "-f", "-"], &objects)?;
     let result = restarts(cluster, &client, address).and_then(|()| outages(cluster, &client));
     result.and(client.run_with_input(&["delete", "-f", "-"], &objects).map(drop))?;
-    // On a busy machine, the outage is long enough for stand-ins.
-    shop::wait_until_ready(&client, TIMEOUT * 2)
+    // The outage can be long enough for stand-ins, and for the eviction of the shop's bare pod.
+    wait::until("the shop", TIMEOUT * 2, || {
+        shop::deploy(&client).and_then(|_| shop::wait_until_ready(&client, TIMEOUT / 6))
+    })
 }
 
 /// Returns an echo server on `node`, and a load balancer address that this node announces.
