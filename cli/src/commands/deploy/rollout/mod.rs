@@ -6,6 +6,7 @@ pub(in crate::commands) mod status;
 use anyhow::{Context, Result, bail, ensure};
 pub(in crate::commands) use history::roll_back;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use xebec_kinds::patch::PatchKind;
 use xebec_kustomize::local_patch::patched;
@@ -15,7 +16,7 @@ use xebec_proto::v1::Representation;
 use crate::args::{
     Connection, DryRun, MutationFlags, ObjectSelection, RolloutChangeArguments, RolloutCommand, RolloutStatusArguments,
 };
-use crate::client::{Kinds, Session};
+use crate::client::{Kinds, Session, has_code, is_transient};
 use crate::commands::poll::poll_until;
 use crate::commands::selection::{SelectedObject, choose};
 use crate::commands::{pods, show_as};
@@ -84,6 +85,7 @@ async fn follow(session: &Session, selected: &SelectedObject, options: &WatchOpt
         }
         Ok(())
     };
+    let kinds = OnceCell::new();
     loop {
         let ended = poll_until(session, &selected.target, options.deadline, |object| {
             let object = object.context("object has been deleted")?;
@@ -93,8 +95,7 @@ async fn follow(session: &Session, selected: &SelectedObject, options: &WatchOpt
         });
         let (text, object) = ended.await?.context("timed out waiting for the condition")?;
         let has_time = options.deadline.is_none_or(|deadline| Instant::now() < deadline);
-        // A user who may not list pods gets the answer that kubectl gives.
-        if !(is_safe && has_time && is_on_probation(session, selected, &object).await.unwrap_or(false)) {
+        if !(is_safe && has_time && must_wait(is_on_probation(session, &kinds, selected, &object).await)?) {
             return show(&text).map(|()| "shown");
         }
         show("Waiting for the new pods to stay ready...")?;
@@ -102,10 +103,24 @@ async fn follow(session: &Session, selected: &SelectedObject, options: &WatchOpt
     }
 }
 
-async fn is_on_probation(session: &Session, selected: &SelectedObject, object: &Value) -> Result<bool> {
-    let kinds = Kinds::fetch(session).await?;
+fn must_wait(is_on_probation: Result<bool>) -> Result<bool> {
+    match is_on_probation {
+        // A user who may not list pods gets the answer that kubectl gives.
+        Err(error) if has_code(&error, tonic::Code::PermissionDenied) => Ok(false),
+        Err(error) if is_transient(&error) => Ok(true),
+        result => result,
+    }
+}
+
+async fn is_on_probation(
+    session: &Session,
+    kinds: &OnceCell<Kinds>,
+    selected: &SelectedObject,
+    object: &Value,
+) -> Result<bool> {
+    let kinds = kinds.get_or_try_init(|| Kinds::fetch(session)).await?;
     let selector = pods::selector_of(kinds.find(&selected.target.resource)?, object)?;
-    let mut pods = pods::labelled(&session.in_namespace(&selected.target.namespace), &kinds, selector).await?;
+    let mut pods = pods::labelled(&session.in_namespace(&selected.target.namespace), kinds, selector).await?;
     pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
     Ok(status::is_on_probation(object, &pods, jiff::Timestamp::now()))
 }
@@ -200,6 +215,14 @@ mod tests {
             json!({"kind": "Deployment", "metadata": {"annotations": {"deployment.kubernetes.io/revision": "3"}}});
         assert!(check_revision(&deployment, 0).is_ok() && check_revision(&deployment, 3).is_ok());
         assert!(check_revision(&deployment, 2).is_err() && check_revision(&json!({"kind": "DaemonSet"}), 3).is_err());
+    }
+
+    #[test]
+    fn failure_to_list_pods_is_a_success_only_without_the_permission() {
+        let failed = |code| must_wait(Err(tonic::Status::new(code, "").into())).ok();
+        assert_eq!(failed(tonic::Code::PermissionDenied), Some(false));
+        assert_eq!(failed(tonic::Code::Unavailable), Some(true));
+        assert_eq!(failed(tonic::Code::Unauthenticated), None);
     }
 
     #[test]
