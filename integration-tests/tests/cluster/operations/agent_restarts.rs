@@ -29,10 +29,17 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     client.run_with_input(&["create", "-f", "-"], &objects)?;
     let result = restarts(cluster, &client, address).and_then(|()| outages(cluster, &client));
     result.and(client.run_with_input(&["delete", "-f", "-"], &objects).map(drop))?;
-    // The outage can be long enough for stand-ins, and for the eviction of the shop's bare pod.
+    if !is_release_check() {
+        return shop::wait_until_ready(&client, TIMEOUT * 2);
+    }
+    // The outage is long enough for stand-ins, and for the eviction of the shop's bare pod.
     wait::until("the shop", TIMEOUT * 2, || {
         shop::deploy(&client).and_then(|_| shop::wait_until_ready(&client, TIMEOUT / 6))
     })
+}
+
+fn is_release_check() -> bool {
+    std::env::var_os(BINARY_VARIABLE).is_some()
 }
 
 /// Returns an echo server on `node`, and a load balancer address that this node announces.
@@ -99,8 +106,7 @@ fn outages(cluster: &mut Cluster, client: &Client) -> Result<()> {
     cluster.workers[0].process()?.freeze()?;
     let frozen = load(Duration::ZERO).context("with a frozen agent");
     cluster.workers[0].kill()?;
-    // The release check sets this variable.
-    let downtime = Duration::from_secs(if std::env::var_os(BINARY_VARIABLE).is_some() { 300 } else { 1 });
+    let downtime = Duration::from_secs(if is_release_check() { 300 } else { 1 });
     let down = frozen.and_then(|()| load(downtime).context("without an agent"));
     cluster.restart_worker(0)?;
     down.and_then(|()| load(Duration::ZERO).context("while the agent starts"))?;
