@@ -10,6 +10,7 @@ const FILES: &[&str] = &[
     "proto/xebec/v1/cluster.proto",
     "proto/xebec/v1/users.proto",
     "proto/xebec/v1/history.proto",
+    "proto/xebec/v1/volumes.proto",
     "proto/xebec/peer/v1/peer.proto",
     "proto/csi/v1/node.proto",
     "proto/pluginregistration/v1/registration.proto",

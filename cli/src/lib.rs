@@ -44,7 +44,7 @@ use std::process::ExitCode;
 
 use args::{
     Arguments, AuthCommand, ChangeCommand, Command, Connection, MachineCommand, OperatorCommand, PodCommand,
-    UserCommand, WorkloadCommand,
+    UserCommand, VolumeCommand, WorkloadCommand,
 };
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
@@ -116,6 +116,7 @@ fn must_run_to_completion(command: &Command) -> bool {
             OperatorCommand::Cordon(_)
                 | OperatorCommand::Uncordon(_)
                 | OperatorCommand::Drain(_)
+                | OperatorCommand::Volume(VolumeCommand::Backup { .. } | VolumeCommand::Restore(_))
                 | OperatorCommand::Taint(_)
                 | OperatorCommand::Certificate(_)
                 | OperatorCommand::Auth(AuthCommand::Reconcile(_))

@@ -4,6 +4,7 @@
 //! ```text
 //!  server                             the listener and the wiring of all parts
 //!  acme manifests safe_rollouts       ACME certificates; applying a master's manifests directory; reverting rollouts
+//!  volumes                            backups, restores and moves of local-path volumes
 //!  cluster                            cluster operations
 //!  users                              adding and revoking people
 //!  controller_manager grpc            runs the controllers and the scheduler on the leader; the gRPC API
@@ -30,6 +31,7 @@ pub mod cluster;
 mod acme;
 mod manifests;
 mod safe_rollouts;
+mod volumes;
 
 pub mod server;
 

@@ -11,7 +11,7 @@ export PATH=$PATH:/usr/sbin:/sbin
 
 # The cloud kernel has NVMe and ext4 built in, so it boots without an initramfs; tiny-initramfs only satisfies its dependency cheaply.
 installed=apparmor,ca-certificates,curl,dbus,iproute2,kmod,linux-image-cloud-amd64,procps,systemd-sysv,tiny-initramfs,udev
-available='containerd nftables runc'
+available='containerd e2fsprogs nftables quota restic rsync runc xfsprogs'
 
 rm -rf "$root"
 mkdir -p "$root"

@@ -25,6 +25,8 @@ pub const POLL_TIMEOUT: Duration = Duration::from_millis(1250);
 pub const INSTANCE_KEY: &str = "xebec-agent-instance";
 /// The metadata key that is present unless the agent knows that it runs on the machine that joined.
 pub const COPY_KEY: &str = "xebec-agent-copy";
+/// The `pod_uid` of a stream that carries a `VolumeTask`. Earlier agents answer that there is no such pod.
+pub const VOLUME_TASK: &str = "volume-task";
 
 /// The heartbeat interval of a session. Masters with thousands of nodes may request a longer interval than
 /// [`HEARTBEAT`]; [`LATE_TIMEOUT`] and [`POLL_TIMEOUT`] scale with it.

@@ -33,10 +33,14 @@ const TEST_PACKAGES: [Package; 3] = [
 ];
 
 /// Needed by tests that create hosts and disks.
-const HOST_PACKAGES: [Package; 3] = [
+const HOST_PACKAGES: [Package; 7] = [
+    ("acl", "sets the access lists that copies of volumes must keep"),
+    ("attr", "sets the extended attributes that copies of volumes must keep"),
     ("containernetworking-plugins", "provides CNI plugins for pod networking"),
     ("e2fsprogs", "creates the file systems for power loss tests"),
     ("iptables", "loads the host firewalls that pod traffic must pass"),
+    ("restic", "backs up volumes"),
+    ("rsync", "moves volumes"),
 ];
 
 /// Needed by `cargo xtask test --remaining`.

@@ -1,4 +1,4 @@
-//! Settings of `server`, `agent` and `dev`.
+//! Settings of `server` and `agent`.
 //!
 //! Every field is optional because the same struct is read from flags, the environment and the `--config` file.
 //! `settings::resolve` merges these sources, and the daemon applies the default to whatever is still unset. Keys in the
@@ -11,7 +11,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 use xebec_cli_input::yaml;
 
-use super::{Files, Millis, Span};
+use super::{Millis, Span};
 
 /// Arguments of `xebec server`.
 #[derive(Clone, Debug, Default, Args, Serialize, Deserialize)]
@@ -190,6 +190,12 @@ pub(crate) struct ServerArguments {
     /// Directory for this master's snapshots [default: snapshots in the data directory]
     #[arg(long, env = "XEBEC_SNAPSHOT_DIR", value_name = "DIR")]
     pub(crate) snapshot_dir: Option<PathBuf>,
+    /// Existing directory for volume backups, shared by all masters [default: the --snapshot-store]
+    #[arg(long, env = "XEBEC_VOLUME_BACKUP_DIR", value_name = "DIR")]
+    pub(crate) volume_backup_dir: Option<PathBuf>,
+    /// Cron schedule for backing up all local-path volumes, or `off` [default: off]
+    #[arg(long, env = "XEBEC_VOLUME_BACKUP_SCHEDULE", value_name = "CRON")]
+    pub(crate) volume_backup_schedule: Option<String>,
     /// S3-compatible store to which snapshots are also uploaded; must be the same on all masters
     #[arg(long, env = "XEBEC_SNAPSHOT_STORE", value_name = "s3://BUCKET/PREFIX")]
     pub(crate) snapshot_store: Option<String>,
@@ -431,43 +437,6 @@ pub(crate) struct AgentArguments {
     /// Do not pull images from other nodes or serve images to them
     #[arg(long, env = "XEBEC_DISABLE_IMAGE_SHARING", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     pub(crate) disable_image_sharing: Option<bool>,
-}
-
-/// Arguments of `xebec dev`.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct DevArguments {
-    #[command(flatten)]
-    pub(crate) files: Files,
-    /// Print the logs of containers in the namespaces of the applied objects
-    #[arg(long)]
-    pub(crate) logs: bool,
-    /// Leave the pods running on exit; the next `xebec dev` adopts them
-    #[arg(long)]
-    pub(crate) keep: bool,
-    /// Run only the master, on free ports and without privileges; pods stay Pending [default: where pods cannot run]
-    #[arg(long, conflicts_with_all = ["logs", "keep"])]
-    pub(crate) no_node: bool,
-    /// Directory for all data; existing data is reused [default: /var/lib/xebec/dev; without a node:
-    /// ~/.local/share/xebec/dev]
-    #[arg(long, env = "XEBEC_DATA_DIR", value_name = "DIR")]
-    pub(crate) data_dir: Option<PathBuf>,
-    /// Listen address of the API server [default: 127.0.0.1:6443; without a node: a free port]
-    #[arg(long, env = "XEBEC_LISTEN", value_name = "ADDRESS:PORT")]
-    pub(crate) listen: Option<String>,
-    /// IP address of the node, used by pods and the API [default: the address of the default route]
-    #[arg(long, env = "XEBEC_NODE_ADDRESS", value_name = "IP")]
-    pub(crate) node_address: Option<String>,
-    /// CIDR range for pod IPs [default: 10.42.0.0/16]
-    #[arg(long, value_name = "CIDR")]
-    pub(crate) cluster_cidr: Option<String>,
-    /// CIDR range for Service IPs [default: 10.43.0.0/16]
-    #[arg(long, value_name = "CIDR")]
-    pub(crate) service_cidr: Option<String>,
-    /// Parent cgroup of all pods
-    #[arg(long, env = "XEBEC_ROOT_CGROUP", value_name = "PATH", default_value = "xebec")]
-    pub(crate) root_cgroup: String,
-    #[command(flatten)]
-    pub(crate) registries: RegistryArguments,
 }
 
 /// Registry flags for commands that have no `--config` file. `agent` repeats these fields instead of flattening this

@@ -61,6 +61,7 @@ pub(crate) use cluster::masters::{
 pub(crate) use cluster::nodes::{DrainArguments, NodeSelection, TaintArguments};
 pub(crate) use cluster::operators::OperatorCommand;
 pub(crate) use cluster::users::UserCommand;
+pub(crate) use cluster::volumes::{VolumeCommand, VolumeRestoreArguments};
 pub(crate) use command_line::{CommandLine, normalize_bool_flags};
 pub(crate) use common_flags::{MutationFlags, Overrides, PrintOptions, Validation, WriteFlags};
 pub(crate) use config::{
@@ -68,7 +69,7 @@ pub(crate) use config::{
 };
 pub(crate) use connection::{ConfigOverrides, Connection};
 pub(crate) use console::ConsoleArguments;
-pub(crate) use daemon::{AgentArguments, DevArguments, RegistryArguments, ServerArguments};
+pub(crate) use daemon::{AgentArguments, RegistryArguments, ServerArguments};
 pub(crate) use debugging::debug::{DebugArguments, KeepOptions, Profile};
 pub(crate) use debugging::history::{HistoryArguments, UndoEntryArguments};
 pub(crate) use debugging::pods::{
@@ -84,6 +85,7 @@ pub(crate) use discovery::{
     ApiResourcesArguments, ClusterInfoArguments, ClusterInfoCommand, DumpArguments, ExplainArguments, ResourceOrder,
 };
 pub(crate) use hints::explain;
+pub(crate) use machine::dev::DevArguments;
 pub(crate) use machine::image::{ImageCommand, NodeLocation};
 pub(crate) use machine::install::{
     CheckArguments, CheckOutput, InstallCommand, InstallOptions, MachineCommand, ManArguments, UninstallArguments,

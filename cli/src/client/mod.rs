@@ -14,6 +14,7 @@ mod notices;
 mod objects;
 mod retry;
 mod traced;
+mod volumes;
 
 use std::time::{Duration, Instant};
 

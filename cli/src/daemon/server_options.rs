@@ -43,6 +43,7 @@ pub(crate) fn options(settings: &ServerArguments) -> Result<StartOptions> {
         "--force-cluster-init needs --cluster-init"
     );
     options.journal = history(settings)?;
+    options.volume_backups = super::snapshots::volume_backups(settings)?;
     // A --server that is left over from joining may lead to another cluster by now.
     let is_moved = saved(settings)
         .zip(settings.advertise_address.as_ref())

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use xebec_control_plane::cluster::snapshots::{BucketConfig, DIRECTORY, Endpoint, Retention, SnapshotConfig};
+use xebec_control_plane::server::config::VolumeBackupConfig;
 use xebec_model::workloads::cron::Schedule;
 
 use super::server::redact_value;
@@ -19,7 +20,7 @@ pub(crate) fn config(settings: &ServerArguments) -> Result<SnapshotConfig> {
         schedule: match settings.snapshot_schedule.as_deref() {
             None => defaults.schedule,
             Some("off") => None,
-            Some(text) => Some(schedule(text)?),
+            Some(text) => Some(schedule("snapshot-schedule", text)?),
         },
         retention: Retention {
             count: settings.snapshot_retention.unwrap_or(defaults.retention.count),
@@ -28,6 +29,19 @@ pub(crate) fn config(settings: &ServerArguments) -> Result<SnapshotConfig> {
         dir: settings.snapshot_dir.clone(),
         bucket: bucket(settings)?,
     })
+}
+
+pub(super) fn volume_backups(settings: &ServerArguments) -> Result<VolumeBackupConfig> {
+    let mut config = VolumeBackupConfig::default();
+    config.dir =
+        settings.volume_backup_dir.as_ref().map(std::path::absolute).transpose().context("--volume-backup-dir")?;
+    let text = settings.volume_backup_schedule.as_deref().filter(|text| *text != "off");
+    config.schedule = text.map(|text| schedule("volume-backup-schedule", text)).transpose()?;
+    ensure!(
+        config.schedule.is_none() || config.dir.is_some() || settings.snapshot_store.is_some(),
+        "--volume-backup-schedule needs --snapshot-store or --volume-backup-dir"
+    );
+    Ok(config)
 }
 
 /// Returns the local snapshot directory.
@@ -74,11 +88,11 @@ fn with_lookup(endpoint: Option<Endpoint>, settings: &ServerArguments) -> Result
     })
 }
 
-fn schedule(text: &str) -> Result<Schedule> {
-    let schedule = Schedule::parse(text)
-        .with_context(|| format!("--snapshot-schedule: {text:?} is neither a cron schedule nor `off`"))?;
+fn schedule(flag: &str, text: &str) -> Result<Schedule> {
+    let schedule =
+        Schedule::parse(text).with_context(|| format!("--{flag}: {text:?} is neither a cron schedule nor `off`"))?;
     let has_next_run = schedule.next(Timestamp::now(), &TimeZone::UTC).is_some();
-    ensure!(has_next_run, "--snapshot-schedule: {text:?} never matches a date; use `off` to disable snapshots");
+    ensure!(has_next_run, "--{flag}: {text:?} never matches a date; use `off` to disable it");
     Ok(schedule)
 }
 

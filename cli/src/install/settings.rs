@@ -43,6 +43,7 @@ const PATH_KEYS: &[&str] = &[
     "s3-ca-file",
     "s3-credentials-file",
     "snapshot-dir",
+    "volume-backup-dir",
     "token-file",
     "write-kubeconfig",
 ];

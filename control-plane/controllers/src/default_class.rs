@@ -94,7 +94,7 @@ fn storage_class(state: &ClusterState, name: &str) -> Value {
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass",
         "metadata": {"name": name, "annotations": {DEFAULT_CLASS: (!has_default).to_string()}},
         "provisioner": LOCAL_PATH, "reclaimPolicy": "Delete", "volumeBindingMode": "WaitForFirstConsumer",
-        "allowVolumeExpansion": true,
+        "allowVolumeExpansion": true, "parameters": {"keepDeletedFor": "24h"},
     })
 }
 

@@ -269,7 +269,9 @@ impl Lookup for CacheLookup<'_> {
         let info = volume.object.volume()?;
         info.claim.as_ref().filter(|claim| claim.uid == found.meta().uid)?;
         let node = self.node(node_name)?;
-        let error = if info.is_accessible_from(node.meta()) {
+        let error = if info.is_in_transfer() {
+            format!("volume \"{name}\" is being moved or restored")
+        } else if info.is_accessible_from(node.meta()) {
             String::new()
         } else {
             format!("MountVolume.NodeAffinity check failed for volume \"{name}\" : no matching NodeSelectorTerms")

@@ -23,3 +23,7 @@ pub mod usage;
 pub use xebec_apiserver::backend::store_status;
 
 pub(crate) use self::status::others;
+
+/// More revisions than any cluster creates between a snapshot and its loss. Even after a million recoveries, revisions
+/// stay exactly representable in every JSON parser.
+pub(crate) const SKIPPED_REVISIONS: u64 = 1_000_000_000;

@@ -23,6 +23,7 @@ pub use xebec_store::Timing;
 use crate::bootstrap::init_token::InitToken;
 use crate::cluster::quota::QuotaSetting;
 use crate::cluster::snapshots::SnapshotConfig;
+pub use crate::volumes::VolumeBackupConfig;
 
 /// The default Raft port.
 pub const PEER_PORT: u16 = xebec_model::networking::reserved_ports::RAFT;
@@ -56,6 +57,7 @@ pub struct StartOptions {
     pub oidc: Arc<OidcAuthenticator>,
     /// The limits of the journal behind `xebec history`.
     pub journal: HistoryConfig,
+    pub volume_backups: VolumeBackupConfig,
 }
 
 /// The configuration of a master. On a restart, the cluster, name and IPv4 CIDRs come from the data directory, and so

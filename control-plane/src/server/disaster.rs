@@ -24,14 +24,12 @@ use super::config::{ServerConfig, StartOptions};
 use super::error::ServerError;
 use super::master_file::{Ipv6Cidrs, MasterFile, Phase};
 use super::startup::{identity, membership_check, networks, saved_settings};
+use crate::cluster::SKIPPED_REVISIONS;
 use crate::cluster::peers::MasterClient;
 use crate::cluster::recovery::{quorum_with_self, quorum_without_self};
 pub use crate::compat::deprecated_server_disaster_aliases::*;
 use crate::pki::{Pki, files, secrets_keys, tls};
 
-/// More revisions than any cluster creates between a snapshot and its loss. Even after a million recoveries, revisions
-/// stay exactly representable in every JSON parser.
-const SKIPPED_REVISIONS: u64 = 1_000_000_000;
 /// 2026-01-01 in Unix microseconds.
 const REVISION_EPOCH: i64 = 1_767_225_600_000_000;
 /// Holds the revision at which the last cluster that was rebuilt here began.

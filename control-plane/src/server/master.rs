@@ -145,6 +145,7 @@ impl Master {
             links: &links,
             oidc: &options.oidc,
             history: &history,
+            volume_backups: &options.volume_backups,
             configured_toleration: config.configured_toleration(options),
         };
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());

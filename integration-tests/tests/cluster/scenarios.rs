@@ -68,6 +68,8 @@ const SCENARIOS: &[Scenario] = &[
     scenario(Remaining, 1, "network::ip_families::ipv6_only", network::ip_families::ipv6_only),
     scenario(Remaining, 1, "network::external_cni", network::external_cni::run),
     scenario(Remaining, 1, "network::service_policies", network::service_policies::run),
+    scenario(Remaining, 0, "storage::volume_operations", storage::volume_operations::run),
+    scenario(Remaining, 1, "storage::disaster_recovery", storage::disaster_recovery::run),
     scenario(Remaining, 1, "storage::csi_driver", storage::csi_driver::run),
     scenario(Remaining, 1, "node::dynamic_resource_allocation", node::dynamic_resource_allocation::run),
     scenario(Remaining, 0, "cli::plan", cli::plan::run),

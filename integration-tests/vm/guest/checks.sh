@@ -324,4 +324,5 @@ removing_the_package_stops_everything() {
     apt-get remove xebec
     prints '' leftovers
     prints hello cat /var/lib/xebec/agent/storage/*/index.html
+    sync
 }

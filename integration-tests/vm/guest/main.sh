@@ -4,6 +4,8 @@
 cd "$(dirname "$0")" || exit
 # shellcheck source=integration-tests/vm/guest/checks.sh
 . ./checks.sh
+# shellcheck source=integration-tests/vm/guest/volumes.sh
+. ./volumes.sh
 boot=$(grep -oP 'checks=\K\S+' /proc/cmdline)
 
 diagnostics() {

@@ -106,14 +106,15 @@ impl Evictor {
         self.relieve_pressure(&MEMORY_AND_PID_SIGNALS, &shortages).await;
     }
 
-    /// Checks pods' storage limits and the node's disk. Unused images are removed before any pod is evicted.
+    /// Checks pods' storage limits and the node's disk. Deleted data, then unused images, go before any pod.
     pub(crate) async fn check_disk(&self) {
         self.enforce_storage_limits().await;
+        self.pods.volume_tasks.clean_up().await;
         let mut shortages = self.current_shortages();
         shortages.retain(|shortage| shortage.is_due && DISK_SIGNALS.contains(&shortage.signal));
         let persists = |signal: &Signal, _: &mut DiskShortage| shortages.iter().any(|other| other.signal == *signal);
         self.disk_shortages.lock().expect("the shortages lock is not poisoned").retain(persists);
-        if !shortages.is_empty() {
+        if !shortages.is_empty() && !self.pods.volume_tasks.expects_relief() {
             let disk = shortages.iter().filter(|shortage| shortage.signal == Signal::Disk);
             self.images.ensure_free_space(disk.map(|shortage| shortage.wanted).max().unwrap_or(0)).await;
             self.relieve_pressure(&DISK_SIGNALS, &self.current_shortages()).await;

@@ -22,6 +22,7 @@ use xebec_node_plan::node::admission::{Reservation, has_started, rejected, rejec
 use xebec_node_plan::pod::event::PodEvent;
 use xebec_node_plan::pod::observed::Observed;
 use xebec_node_plan::pod::phase::is_terminal;
+use xebec_proto::session::VOLUME_TASK;
 use xebec_proto::task::{self, TaskTrackerExt};
 use xebec_proto::v1::{self, Reference};
 
@@ -31,6 +32,7 @@ use super::repair::{self, RepairRound};
 use super::state::SavedPod;
 use super::volume_holders::VolumeHolders;
 use super::volume_removal::volume_removal_queue;
+use super::volume_tasks::VolumeTasks;
 use super::worker::{PodWorker, WorkerInputs};
 use crate::node::Node;
 use crate::pods::streams::Streams;
@@ -90,7 +92,8 @@ pub struct Pods {
     stop: CancellationToken,
     tasks: TaskTracker,
     handles: Arc<Mutex<BTreeMap<String, PodHandle>>>,
-    volume_holders: VolumeHolders,
+    pub(super) volume_holders: VolumeHolders,
+    pub(crate) volume_tasks: VolumeTasks,
     pub(super) lost_instances: LostInstances,
 }
 
@@ -98,6 +101,7 @@ impl Pods {
     pub fn new(node: Arc<Node>, images: watch::Receiver<u64>) -> Pods {
         let rounds = watch::Sender::default();
         Pods {
+            volume_tasks: VolumeTasks::new(node.clone()),
             node,
             images,
             rounds,
@@ -117,6 +121,7 @@ impl Pods {
 
     /// Resumes a pod that a previous agent was running.
     pub fn resume(&self, mut saved: SavedPod) {
+        self.node.cgroups.thaw(saved.pod.metadata.uid.as_deref().unwrap_or_default());
         self.lost_instances.record(&saved.pod, &mut saved.observed);
         let references = if saved.observed.file.is_some() { References::default() } else { References::pending() };
         let desired = Desired { pod: saved.pod, removed: false, references };
@@ -170,6 +175,10 @@ impl Pods {
                 Work::Synced { pods, revision } => {
                     self.keep_only(&pods);
                     self.node.uplink.sync_progress().applied(revision);
+                }
+                Work::OpenStream(open, dialer) if open.pod_uid == VOLUME_TASK => {
+                    let serving = self.volume_tasks.clone().serve(self.clone(), dialer);
+                    self.tasks.spawn_boxed(self.stop.clone().run_until_cancelled_owned(serving));
                 }
                 Work::OpenStream(open, dialer) => streams.serve(open, dialer),
             }

@@ -18,6 +18,7 @@ pub(crate) mod static_pods;
 pub mod streams;
 mod volume_holders;
 mod volume_removal;
+mod volume_tasks;
 mod worker;
 
 #[cfg(test)]

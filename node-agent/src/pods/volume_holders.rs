@@ -1,7 +1,7 @@
 //! The pods that hold persistent volumes on this node. `xebec_node_plan::node::volume_guard` decides who may join them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tokio::sync::watch;
 use xebec_model::pod::outage::is_persistent;
@@ -9,6 +9,7 @@ use xebec_node_host::clock::now;
 use xebec_node_plan::desired::Desired;
 use xebec_node_plan::node::volume_guard::{Obstacle, VolumeUser};
 use xebec_node_plan::pod::observed::{Observed, Preparation};
+use xebec_node_plan::storage::access::persistent_volume;
 
 #[derive(Clone)]
 struct Holder {
@@ -23,11 +24,33 @@ impl Holder {
     }
 }
 
-/// By pod UID. Cheap to clone.
+/// Cheap to clone.
 #[derive(Clone, Default)]
-pub(super) struct VolumeHolders(Arc<Mutex<BTreeMap<String, Holder>>>);
+pub(super) struct VolumeHolders {
+    by_uid: Arc<Mutex<BTreeMap<String, Holder>>>,
+    /// The names of the PersistentVolumes that are being backed up.
+    closed: Arc<Mutex<Vec<Weak<str>>>>,
+}
 
 impl VolumeHolders {
+    /// Keeps new pods off a volume until the result is dropped.
+    pub(super) fn close(&self, volume: &str) -> Arc<str> {
+        let name = Arc::from(volume);
+        let mut closed = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+        closed.retain(|other| other.strong_count() > 0);
+        closed.push(Arc::downgrade(&name));
+        name
+    }
+
+    fn is_closed_to(&self, pod: &Desired) -> bool {
+        let closed = self.closed.lock().unwrap_or_else(PoisonError::into_inner);
+        let volumes = || pod.spec().volumes.iter().flatten().filter_map(|volume| persistent_volume(pod, volume));
+        closed
+            .iter()
+            .filter_map(Weak::upgrade)
+            .any(|name| volumes().any(|volume| volume.metadata.name.as_deref() == Some(&name)))
+    }
+
     /// Returns a pod's handle. An adopted pod holds the volumes that it already has.
     pub(super) fn register(
         &self,
@@ -45,7 +68,7 @@ impl VolumeHolders {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Holder>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_uid.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -62,6 +85,9 @@ impl VolumeHold {
     /// whose files must keep their group.
     pub(super) fn acquire(&self, is_syncing: bool) -> Result<BTreeSet<String>, Obstacle> {
         let Some(pod) = &self.pod else { return Ok(BTreeSet::new()) };
+        if self.holders.is_closed_to(&pod.desired.borrow()) {
+            return Err(Obstacle::InUse("waiting for the backup of a volume to end".to_owned()));
+        }
         let mut holders = self.holders.lock();
         holders.remove(&self.uid);
         let others: Vec<VolumeUser> = holders.values().map(|holder| holder.user(is_syncing)).collect();

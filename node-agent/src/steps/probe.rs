@@ -25,7 +25,11 @@ pub async fn probe(pod: PodContext, container: String, id: String, kind: ProbeKi
     let event = match configured {
         None => ContainerEvent::ProbeDone(kind, false),
         Some((target, probe)) => {
+            let started = std::time::Instant::now();
             let outcome = run_probe(target, probe).await;
+            if outcome.is_err() && pod.node.cgroups.was_frozen_since(pod.uid(), started) {
+                return PodEvent::Container(container, ContainerEvent::ProbeMissed(kind));
+            }
             if let Some((reason, message)) = probe_event(kind, &outcome) {
                 pod.node.warning_event(&pod.desired.pod, reason, &message);
             }

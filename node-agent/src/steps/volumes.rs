@@ -7,6 +7,7 @@ use xebec_node_host::clock::now;
 use xebec_node_plan::desired::Desired;
 use xebec_node_plan::desired::tokens::{TokenKey, Tokens};
 use xebec_node_plan::pod::event::{PodEvent, Problem};
+use xebec_node_plan::storage::access::size_limit;
 use xebec_proto::task;
 
 use super::{PodContext, local_disks, nfs};
@@ -50,8 +51,22 @@ pub async fn prepare(pod: &PodContext, tokens: &Tokens) -> PodEvent {
         volumes::prepare(&directory, &roots, &worker.desired, &worker.downward_api_context())
     });
     match nfs::mount(pod).await.and(local_disks::mount(pod).await).and(prepared.await) {
-        Ok(()) => PodEvent::VolumesReady,
+        Ok(()) => {
+            enforce_sizes(pod).await;
+            PodEvent::VolumesReady
+        }
         Err(error) => failed(pod, &error),
+    }
+}
+
+async fn enforce_sizes(pod: &PodContext) {
+    for volume in pod.desired.spec().volumes.iter().flatten() {
+        if let Some(limit) = size_limit(&pod.desired, volume)
+            && let Err(error) = volumes::quota::enforce(&pod.volumes().join(&volume.name), limit).await
+        {
+            let message = format!("the size of volume {:?} is not enforced: {error}", volume.name);
+            pod.node.warning_event(&pod.desired.pod, "SizeNotEnforced", &message);
+        }
     }
 }
 

@@ -66,8 +66,8 @@ impl LocalVolumes<'_> {
         if !path.try_exists()? {
             if was_used || self.records.join(name).try_exists()? {
                 return Err(io::Error::other(format!(
-                    "the directory existed before and is missing: mount the disk of {} or restore the directory; to \
-                     start with an empty volume, run `mkdir -m 777 {}` on the node",
+                    "the directory existed before and is missing: mount the disk of {} or restore the directory, as \
+                     `xebec volume restore` does; to start with an empty volume, run `mkdir -m 777 {}` on the node",
                     self.directory.display(),
                     path.display()
                 )));
@@ -92,7 +92,7 @@ impl LocalVolumes<'_> {
         files::remove(&self.records.join(name))
     }
 
-    fn require_disk(&self) -> io::Result<()> {
+    pub(super) fn require_disk(&self) -> io::Result<()> {
         let record = self.records.join(SEPARATE_DISK);
         if self.is_on_separate_disk() || !record.try_exists()? {
             return Ok(());
@@ -118,6 +118,11 @@ impl LocalVolumes<'_> {
         }
         Ok(())
     }
+}
+
+/// A missing directory has none.
+pub(crate) fn has_entries(directory: &Path) -> io::Result<bool> {
+    Ok(directory.try_exists()? && fs::read_dir(directory)?.next().is_some())
 }
 
 /// Returns the device and inode of a directory, or `None` if it does not exist.

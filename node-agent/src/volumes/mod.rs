@@ -17,8 +17,10 @@ mod local_volumes;
 mod mounts;
 pub mod nfs;
 mod ownership;
+pub(crate) mod quota;
 mod selinux_labels;
 mod sub_path;
+pub(crate) mod transfer;
 mod user_namespaces;
 
 use std::io;
@@ -34,7 +36,7 @@ use huge_pages::mount_huge_pages;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
 pub use kubelet_paths::unexpose_all;
 pub(crate) use kubelet_paths::{exposed_paths, restore_exposed};
-pub(crate) use local_volumes::LocalVolumes;
+pub(crate) use local_volumes::{LocalVolumes, has_entries};
 pub(crate) use mounts::make_private;
 #[cfg(test)]
 pub(crate) use mounts::tests::in_mount_namespace;

@@ -59,7 +59,7 @@ fn control(version: &str, platform: Platform, depends: &[String], files: &[Relea
          Maintainer: The Xebec project\n\
          Installed-Size: {kibibytes}\n\
          {depends}\
-         Recommends: apparmor, ca-certificates, containerd, nftables, runc\n\
+         Recommends: apparmor, ca-certificates, containerd, nftables, restic, rsync, runc\n\
          Section: admin\n\
          Priority: optional\n\
          Description: Kubernetes-style cluster in one binary\n \

@@ -17,7 +17,8 @@ pub struct StorageClassInfo {
     pub reclaim_policy: String,
     /// The allowed topologies: one of these terms must match the node. Empty allows all nodes.
     pub topologies: Vec<SelectorTerm>,
-    /// The names of the provisioning options that are set: parameters and mount options.
+    /// The names of the provisioning options that are set: parameters and mount options. Valid parameters of
+    /// the local-path provisioner are left out.
     pub wishes: Vec<String>,
 }
 
@@ -25,7 +26,11 @@ impl StorageClassInfo {
     /// Decodes a StorageClass.
     pub fn read(object: &Object) -> Result<Self, ObjectError> {
         let class: StorageClass = object.decode()?;
-        let parameters = class.parameters.into_iter().flatten().map(|(name, _)| format!("parameters.{name}"));
+        let parameters = class.parameters.into_iter().flatten();
+        let is_local_path = class.provisioner == crate::storage::LOCAL_PATH;
+        let parameters =
+            parameters.filter(|(name, value)| !is_local_path || super::local_path::annotation(name, value).is_none());
+        let parameters = parameters.map(|(name, _)| format!("parameters.{name}"));
         let options = class.mount_options.into_iter().flatten().next().map(|_| "mountOptions".to_owned());
         Ok(Self {
             provisioner: class.provisioner,

@@ -20,6 +20,8 @@ pub const LOCAL_PATH_DIRECTORY: &str = "xebec.dev/local-path-directory";
 /// Annotation of a local volume: `true` once a pod has had it. Its node then creates no empty directory or file system
 /// in place of a missing one.
 pub const USED: &str = "xebec.dev/used";
+/// Volume annotation: the ID of the move or restore that keeps new pods off the volume.
+pub const TRANSFER: &str = "xebec.dev/transfer";
 /// The provisioner of classes whose volumes are created manually.
 pub const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
 

@@ -54,6 +54,7 @@ pub struct VolumeInfo {
     pub csi: Option<CsiVolumeInfo>,
     /// The labels that claims can select.
     labels: StringMap,
+    is_in_transfer: bool,
 }
 
 impl VolumeInfo {
@@ -82,12 +83,18 @@ impl VolumeInfo {
             kept_on: annotation(SELECTED_NODE).filter(|_| is_local_path),
             csi: builtin.as_ref().or(spec.csi.as_ref()).map(CsiVolumeInfo::new),
             labels: meta.labels.clone(),
+            is_in_transfer: is_local_path && meta.annotations.contains_key(super::TRANSFER),
         }
     }
 
     /// Whether the volume is a dynamically provisioned directory on a node.
     pub fn is_local_path(&self) -> bool {
         self.provisioner.as_deref() == Some(LOCAL_PATH)
+    }
+
+    /// Whether a move or restore keeps new pods off the volume.
+    pub fn is_in_transfer(&self) -> bool {
+        self.is_in_transfer
     }
 
     /// Whether the volume's node affinity allows `node`.

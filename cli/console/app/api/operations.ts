@@ -13,6 +13,14 @@ export interface Finding {
   /** The last related change. */
   change?: string | null;
 }
+interface LocalVolume {
+  volume: string;
+  node: string;
+  state: string;
+  sizeBytes: number;
+  usedBytes: number | null;
+  lastBackup: string | null;
+}
 export interface Usage {
   milliCpu: number;
   memory: number;
@@ -89,6 +97,7 @@ interface Operations {
   drainPlan: [{ node: string; force: boolean; deleteEmptydirData: boolean }, { pods: PodIdentity[]; errors: string[] }];
   search: [{ text: string; namespace: string }, { matches: Reference[]; failed: string[] }];
   nodeUsage: [{ names: string[] }, { total: Usage | null; nodes: Record<string, Usage> }];
+  volumes: [{ namespace: string; claim: string }, LocalVolume[]];
   podUsage: [{ namespace: string; selector: string; name: string }, Usage | null];
 }
 

@@ -6,11 +6,11 @@ import { containerStatuses, type Labels, type Pod } from "../api/objects";
 import { useCall } from "../api/operations";
 import { cell, useWindow } from "../api/window";
 import { Badge, Card, Facts } from "../components/basics";
-import { Capacity } from "../components/capacity";
+import { Capacity, Gauge } from "../components/capacity";
 import { Events } from "../components/Events";
 import { Explanation, useFinding } from "../components/findings";
 import { ResourceTable } from "../components/Table";
-import { counted, printable } from "../lib/format";
+import { bytes, counted, printable } from "../lib/format";
 import { fieldSelector } from "../lib/selectors";
 import { objectUrl } from "../lib/urls";
 import { UsageGraphs } from "../usage/UsageGraphs";
@@ -106,6 +106,21 @@ function NodeLoad({ target: { name }, row }: Subject): JSX.Element {
   );
 }
 
+function VolumeUsage({ target: { namespace, name }, row }: Subject): JSX.Element | null {
+  const bound = (row.object as { spec?: { volumeName?: string } }).spec?.volumeName;
+  const found = useCall("volumes", { namespace, claim: name }, 10_000).data?.find(({ volume }) => volume === bound);
+  if (!found) return null;
+  return (
+    <Card title="Volume">
+      <Gauge label="Disk used" value={found.usedBytes ?? undefined} total={found.sizeBytes} format={bytes} />
+      <p class="muted">
+        {found.state}, on node {found.node}. Last backup:{" "}
+        {found.lastBackup ? new Date(found.lastBackup).toLocaleString() : "none"}.
+      </p>
+    </Card>
+  );
+}
+
 export function Overview(subject: Subject): JSX.Element {
   const { resource, namespace, name } = subject.target;
   const pods = podsOf(subject);
@@ -119,6 +134,7 @@ export function Overview(subject: Subject): JSX.Element {
           <ResourceTable resource="jobs.batch" namespace={namespace} ownerUid={subject.row.object.metadata.uid} />
         </div>
       )}
+      {resource === "persistentvolumeclaims" && <VolumeUsage {...subject} />}
       {resource === "nodes" && <NodeLoad {...subject} />}
       {pods && WITH_ROLLOUT.includes(resource) && <Rollout subject={subject} pods={pods} />}
       {pods && (

@@ -6,3 +6,4 @@ pub(super) mod masters;
 pub(super) mod nodes;
 pub(super) mod operators;
 pub(super) mod users;
+pub(super) mod volumes;

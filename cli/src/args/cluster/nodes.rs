@@ -37,6 +37,9 @@ pub(crate) struct DrainArguments {
     /// Delete pods instead of evicting them, bypassing PodDisruptionBudgets
     #[arg(long, value_name = "BOOL", default_value_t = false, hide_default_value = true, hide_possible_values = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = clap::ArgAction::Set)]
     pub(crate) disable_eviction: bool,
+    /// First move the node's local-path volumes to other nodes; --timeout and --grace-period do not apply to this
+    #[arg(long)]
+    pub(crate) move_volumes: bool,
     /// Termination grace period in seconds; 0 deletes the pod immediately, although it may keep running; a negative
     /// value uses the pod's own
     #[arg(long, value_name = "SECONDS", default_value_t = -1, allow_negative_numbers = true)]

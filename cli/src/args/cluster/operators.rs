@@ -5,6 +5,7 @@ use clap::Subcommand;
 use crate::args::{
     ApiResourcesArguments, AuthCommand, CertificateCommand, ClusterInfoArguments, ConfigCommand, DrainArguments,
     ExplainArguments, HistoryArguments, LoginArguments, NodeSelection, TaintArguments, UndoEntryArguments, UserCommand,
+    VolumeCommand,
 };
 
 /// Commands for nodes, access control and API discovery.
@@ -20,6 +21,9 @@ pub(crate) enum OperatorCommand {
     Uncordon(NodeSelection),
     /// Drain a node for maintenance: cordon it and evict its pods
     Drain(DrainArguments),
+    /// List, back up, restore and move local-path volumes
+    #[command(subcommand)]
+    Volume(VolumeCommand),
     /// Add or remove taints on nodes
     Taint(TaintArguments),
     /// Inspect and renew certificates, and approve or deny certificate signing requests

@@ -13,3 +13,4 @@ pub(super) mod taint;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(super) mod user;
+pub(super) mod volume;

@@ -11,7 +11,7 @@ use xebec_proto::v1::{Kind, ListCertificatesRequest, ListHistoryRequest, Represe
 use super::{search, usage};
 use crate::args::Span;
 use crate::client::{Kinds, Session};
-use crate::commands::cluster::{certificate, drain, membership, token};
+use crate::commands::cluster::{certificate, drain, membership, token, volume};
 use crate::commands::debugging::why::{self, CrashLogs, Health};
 use crate::commands::deploy::rollout;
 use crate::commands::history::{Timeline, undo};
@@ -56,6 +56,10 @@ pub(super) enum Operation {
     },
     NodeUsage {
         names: BTreeSet<String>,
+    },
+    Volumes {
+        namespace: String,
+        claim: String,
     },
     PodUsage {
         namespace: String,
@@ -105,6 +109,9 @@ pub(super) async fn run(session: &Session, operation: Operation) -> Result<Value
         }
         Operation::Search { text, namespace } => search::find(session, &text, &namespace).await,
         Operation::NodeUsage { names } => usage::of_nodes(session, &names).await,
+        Operation::Volumes { namespace, claim } => {
+            Ok(session.list_volumes(&namespace, &claim).await?.iter().map(volume::document).collect())
+        }
         Operation::PodUsage { namespace, selector, name } => {
             usage::of_pods(session, &namespace, &selector, &name).await
         }

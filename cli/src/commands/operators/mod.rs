@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 
 use super::cluster::cordon::Schedulability;
-use super::cluster::{certificate, cluster_info, cordon, drain, taint, user};
+use super::cluster::{certificate, cluster_info, cordon, drain, taint, user, volume};
 use super::debugging::auth;
 use super::discovery::{api_resources, api_versions, explain};
 use super::settings::config;
@@ -19,6 +19,7 @@ pub(crate) async fn run(connection: &Connection, command: OperatorCommand) -> Re
         OperatorCommand::Cordon(nodes) => cordon::run(connection, nodes, Schedulability::Unschedulable).await,
         OperatorCommand::Uncordon(nodes) => cordon::run(connection, nodes, Schedulability::Schedulable).await,
         OperatorCommand::Drain(arguments) => drain::run(connection, arguments).await,
+        OperatorCommand::Volume(command) => volume::run(connection, command).await,
         OperatorCommand::Taint(arguments) => taint::run(connection, arguments).await,
         OperatorCommand::Certificate(command) => certificate::run(connection, command).await,
         OperatorCommand::Auth(command) => return auth::run(connection, command).await,

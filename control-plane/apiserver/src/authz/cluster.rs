@@ -9,7 +9,7 @@ use crate::authz::{Attributes, Authorizer, Decision};
 use crate::request::User;
 
 /// The API group of cluster operations: `status`, `members`, `leader`, `tokens`, `certificates`, `authorities`,
-/// `snapshots`, `hashchecks`, `recoveries`, `secretsencryption`, `users`, `history`.
+/// `snapshots`, `hashchecks`, `recoveries`, `secretsencryption`, `users`, `history`, `volumebackups`, `volumeoperations`.
 pub const GROUP: &str = "cluster.xebec.dev";
 /// The API group whose `nodes` and `pods` resources grant access to resource usage.
 pub const METRICS_GROUP: &str = "metrics.k8s.io";

@@ -74,6 +74,7 @@ fn is_inter_master_call(attributes: &Attributes<'_>) -> bool {
                 | ("update", "leader" | "secretsencryption")
                 | ("list" | "update", "certificates")
                 | ("get" | "update", "authorities")
+                | ("forward", "volumeoperations")
                 // Downloading a snapshot requires a different verb.
                 | ("list" | "delete", "snapshots")
         )

@@ -55,8 +55,13 @@ fn is_grpc_stream(uri: &Uri) -> bool {
     let streams = ["Watch", "Logs", "Exec", "Attach", "PortForward"];
     let objects_method = uri.path().strip_prefix("/xebec.v1.Objects/");
     objects_method.is_some_and(|method| streams.contains(&method))
-        || ["/xebec.v1.Cluster/Snapshot", "/xebec.v1.Cluster/SaveSnapshot", "/xebec.v1.Nodes/Stream"]
-            .contains(&uri.path())
+        || [
+            "/xebec.v1.Cluster/Snapshot",
+            "/xebec.v1.Cluster/SaveSnapshot",
+            "/xebec.v1.Nodes/Stream",
+            "/xebec.v1.Volumes/Run",
+        ]
+        .contains(&uri.path())
 }
 
 #[cfg(test)]

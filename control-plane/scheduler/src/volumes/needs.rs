@@ -70,6 +70,9 @@ impl Volumes {
         }
         match (&claim.info.volume, self.delayed(claim)) {
             (Some(volume), _) if claim.info.is_bound => {
+                if self.volumes.get(volume.as_str()).is_some_and(|volume| volume.is_in_transfer()) {
+                    return Err(format!("persistentvolumeclaim \"{name}\" is being moved or restored"));
+                }
                 let known =
                     self.volumes.get(volume.as_str()).map(|volume| VolumeRequirement::Reach(volume.reach.clone()));
                 known.ok_or_else(|| {

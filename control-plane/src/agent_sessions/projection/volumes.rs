@@ -1,4 +1,4 @@
-//! Tracks CSI volumes, to find the claims whose pods must be resent when a volume or one of its Secrets changes.
+//! Tracks CSI and local-path volumes, to find the claims whose pods must be resent when a volume or a Secret changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,11 +14,11 @@ type SecretKey = (String, String);
 struct Volume {
     claim: Option<RefKey>,
     secrets: Vec<SecretKey>,
-    /// Hash of the spec. Other changes are irrelevant to nodes.
+    /// Hash of the spec, and of whether the volume is in transfer. Other changes are irrelevant to nodes.
     signature: u64,
 }
 
-/// CSI volumes, by name.
+/// By name.
 #[derive(Default)]
 pub(super) struct Volumes {
     volumes: BTreeMap<String, Volume>,
@@ -64,10 +64,11 @@ impl Volumes {
 }
 
 fn read(volume: &Object) -> Option<Volume> {
-    let info = volume.volume()?;
+    let info = volume.volume().filter(|info| info.csi.is_some() || info.is_local_path())?;
     let claim = info.claim.clone();
     let claim = claim.map(|claim| RefKey { kind: Referent::Claim, namespace: claim.namespace, name: claim.name });
     let mut hasher = DefaultHasher::new();
-    volume.member("spec").hash(&mut hasher);
-    Some(Volume { claim, secrets: info.csi.as_ref()?.node_secrets.clone(), signature: hasher.finish() })
+    (volume.member("spec"), info.is_in_transfer()).hash(&mut hasher);
+    let secrets = info.csi.as_ref().map(|csi| csi.node_secrets.clone()).unwrap_or_default();
+    Some(Volume { claim, secrets, signature: hasher.finish() })
 }

@@ -14,6 +14,7 @@ use xebec_proto::v1::liveness_server::LivenessServer;
 use xebec_proto::v1::nodes_server::NodesServer;
 use xebec_proto::v1::objects_server::ObjectsServer;
 use xebec_proto::v1::users_server::UsersServer;
+use xebec_proto::v1::volumes_server::VolumesServer;
 
 use super::Assembly;
 use crate::agent_sessions::NodeHub;
@@ -31,6 +32,7 @@ use crate::server::cluster_id;
 use crate::server::liveness_relay::LivenessService;
 use crate::server::view::ClusterView;
 use crate::users::UsersService;
+use crate::volumes::VolumesService;
 
 /// Enough for three signing requests and some names. Unauthenticated clients can send this request.
 const MAX_JOIN_REQUEST: usize = 64 * 1024;
@@ -44,7 +46,7 @@ impl Assembly<'_> {
         authorizer: &Arc<dyn Authorizer>,
         registry: &Registry,
         hub: &NodeHub,
-        history: HistoryService,
+        (history, volumes): (HistoryService, VolumesService),
         (certificates, snapshots, quota): (Arc<Certificates>, Arc<SnapshotManager>, Arc<StoreQuota>),
     ) -> Router {
         let (streams, masters) = (Arc::new(hub.clone()), self.masters.clone());
@@ -84,6 +86,7 @@ impl Assembly<'_> {
             .add_service(NodesServer::new(hub.service()).max_decoding_message_size(MAX_NODE_MESSAGE))
             .add_service(HistoryServer::new(history))
             .add_service(UsersServer::new(users))
+            .add_service(VolumesServer::new(volumes))
             .add_service(ObjectsServer::new(objects));
         cluster_id::with_header(routes.into_axum_router(), &self.file.cluster_id)
     }

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! cache ◄─ store      authorizer ◄─ cache      registry ◄─ store, cache, authorizer, admission
-//! gRPC: Bootstrap, Cluster, Objects, Nodes, Users, History     REST: health, the registry's router
+//! gRPC: Bootstrap, Cluster, Objects, Nodes, Users, History, Volumes     REST: health, the registry's router
 //! background, on the leader: default objects, CSR signer, ACME certificates, expiry warnings,
 //!                            rewriting Secrets, safe rollouts, the controller manager (controllers and scheduler)
 //! background, on every master: CA rotation, the history
 //! ```
 
 mod grpc;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,6 +76,7 @@ use crate::cluster::quota::StoreQuota;
 use crate::controller_manager::RuntimeDeps;
 use crate::grpc::HistoryService;
 use crate::pki::{OwnCertificates, Pki};
+use crate::volumes::{BackupMetrics, VolumeBackupConfig};
 use crate::warnings::Warnings;
 use crate::{acme, controller_manager, manifests, safe_rollouts};
 
@@ -95,6 +97,7 @@ pub(super) struct Assembly<'a> {
     pub(super) links: &'a LinkIssuer,
     pub(super) oidc: &'a Arc<OidcAuthenticator>,
     pub(super) history: &'a HistorySetup,
+    pub(super) volume_backups: &'a VolumeBackupConfig,
 }
 
 impl Assembly<'_> {
@@ -147,10 +150,7 @@ impl Assembly<'_> {
         let controllers = tasks.spawn_boxed(shutdown.clone().run_until_cancelled_owned(terms));
         monitored_tasks.insert(Task::Controllers, controllers.abort_handle());
         tasks.spawn_boxed(self.ca_rotator(&registry, trust_distributor).run(shutdown.clone()));
-        tasks.spawn_boxed(manifests::run(self.manifests(&registry), shutdown.clone()));
-        tasks.spawn_boxed(safe_rollouts::run(registry.clone(), self.store.clone(), shutdown.clone()));
-        tasks.spawn_boxed(crate::users::expiry::run(registry.clone(), self.store.clone(), shutdown.clone()));
-        tasks.spawn_boxed(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
+        self.start_reconcilers(&registry, tasks, shutdown);
         let flow_control = self.flow_control(tasks, shutdown);
         let snapshots = snapshots::start_manager(self.config, self.file, self.store, &registry, tasks, shutdown);
         let quota_monitor = QuotaMonitor::new(quota.clone());
@@ -167,14 +167,23 @@ impl Assembly<'_> {
             webhooks.register(registry);
             conversion_metrics.register(registry);
             certificates.register(registry);
+            registry.register_collector(Box::new(BackupMetrics(self.cache.clone())));
         });
         let state = self.rest_state(&registry, &hub, nodes, (dialler, aggregator));
         let rest = self.rest(state, &authorizer, monitored_tasks).merge(metrics.router());
         let observers = Observers { metrics: requests, audit };
         let authenticator = self.authenticator(tokens, &authorizer);
-        let grpc = self.grpc(&authorizer, &registry, &hub, history, (certificates, snapshots, quota));
+        let volumes = self.volumes(&registry, &authorizer, &hub, tasks, shutdown);
+        let grpc = self.grpc(&authorizer, &registry, &hub, (history, volumes), (certificates, snapshots, quota));
         let handler = RequestHandler::new(grpc, rest, flow_control, observers, authenticator);
         Ok((self.monitor_isolation(handler, &registry, &hub, tasks, shutdown), serving))
+    }
+
+    fn start_reconcilers(&self, registry: &Registry, tasks: &TaskTracker, shutdown: &CancellationToken) {
+        tasks.spawn_boxed(manifests::run(self.manifests(registry), shutdown.clone()));
+        tasks.spawn_boxed(safe_rollouts::run(registry.clone(), self.store.clone(), shutdown.clone()));
+        tasks.spawn_boxed(crate::users::expiry::run(registry.clone(), self.store.clone(), shutdown.clone()));
+        tasks.spawn_boxed(acme::run(registry.clone(), self.store.leadership(), shutdown.clone()));
     }
 
     fn monitor_isolation(

@@ -1,6 +1,8 @@
 //! PostgreSQL on local volumes loses no committed row, and never runs twice, when its node is away.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -46,12 +48,24 @@ pub(crate) fn long(cluster: &mut Cluster) -> Result<()> {
     run(cluster, &[(Cut, 10), (Cut, 30), (Cut, 60), (Cut, 360), (StoppedAgent, 60), (PowerCut, 40)])
 }
 
-fn run(cluster: &mut Cluster, outages: &[(Outage, u64)]) -> Result<()> {
-    let prefix = workspace().join("target/tools").join(PACKAGE.replace('=', "-"));
-    if !prefix.join("bin/postgres").exists() && !conda::install(PACKAGE, &prefix) {
-        return Err(Missing::new(format!("micromamba to install {PACKAGE}")).into());
+pub(crate) fn postgres_image() -> Result<images::Image> {
+    images::postgres(IMAGE, &installed(PACKAGE, "postgres")?)
+}
+
+/// Returns the prefix of a package from conda-forge.
+pub(crate) fn installed(package: &str, program: &str) -> Result<PathBuf> {
+    let prefix = workspace().join("target/tools").join(package.replace('=', "-"));
+    // Scenarios on two clusters need PostgreSQL.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let _alone = INSTALLING.lock();
+    if !prefix.join("bin").join(program).exists() && !conda::install(package, &prefix) {
+        return Err(Missing::new(format!("micromamba to install {package}")).into());
     }
-    let image = images::postgres(IMAGE, &prefix)?;
+    Ok(prefix)
+}
+
+fn run(cluster: &mut Cluster, outages: &[(Outage, u64)]) -> Result<()> {
+    let image = postgres_image()?;
     for worker in &cluster.workers {
         image.save(&worker.images())?;
     }
@@ -133,7 +147,7 @@ fn check(client: &Client) -> Result<Vec<String>> {
     Ok(uids)
 }
 
-fn objects(kind: &str, name: &str, client_node: &str) -> [Value; 4] {
+pub(crate) fn objects(kind: &str, name: &str, client_node: &str) -> [Value; 4] {
     let object = |version, kind, name: &str, spec| json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec});
     let labels = json!({"app": name});
     let toleration = json!({"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 1});

@@ -1,5 +1,5 @@
 //! Data that a pod writes to a PersistentVolumeClaim is visible to its replacement pod, and is removed from the node
-//! when the claim is deleted.
+//! when the claim is deleted and purged.
 
 use std::path::Path;
 use std::time::Duration;
@@ -54,6 +54,7 @@ pub(crate) fn run(cluster: &mut Cluster) -> Result<()> {
     client.run(&["delete", "deployment", "ledger", "-n", NAMESPACE])?;
     client.run(&["delete", "persistentvolumeclaim", "ledger", "-n", NAMESPACE])?;
     wait::until("the volume to be deleted with its claim", VOLUME_TIMEOUT, || {
+        client.try_run(&["volume", "purge", "ledger", "-n", NAMESPACE])?;
         ensure!(!volume_dirs[0].exists(), "{} still exists", volume_dirs[0].display());
         ensure!(!kubelet_pod_dir.exists(), "{} still exists", kubelet_pod_dir.display());
         let volumes = client.list(&["persistentvolumes"])?;

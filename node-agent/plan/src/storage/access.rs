@@ -1,7 +1,9 @@
 //! How a pod may access a volume: its access modes, whether the pod writes to it, and whether `fsGroup` applies.
 
 use k8s_openapi::api::core::v1::{PersistentVolume, Volume};
+use xebec_model::Quantity;
 use xebec_model::pod_resources::containers;
+use xebec_model::provisioning::local_volume::ENFORCE_SIZE;
 use xebec_model::storage::USED;
 
 use super::volumes::claim;
@@ -42,6 +44,14 @@ fn is_read_only(desired: &Desired, volume: &Volume) -> bool {
 /// the kubelet, a container's `readOnly` does not count. A blank volume has no owner yet.
 pub fn takes_fs_group(desired: &Desired, volume: &Volume, is_blank: bool) -> bool {
     !is_read_only(desired, volume) && (is_blank || !desired.references.is_settled(&volume.name))
+}
+
+/// Returns the capacity in bytes of a local volume whose size is to be enforced.
+pub fn size_limit(desired: &Desired, volume: &Volume) -> Option<u64> {
+    let volume = persistent_volume(desired, volume)?;
+    volume.metadata.annotations.as_ref()?.get(ENFORCE_SIZE).filter(|value| *value == "true")?;
+    let spec = volume.spec.as_ref().filter(|spec| spec.local.is_some())?;
+    Quantity::parse(&spec.capacity.as_ref()?.get("storage")?.0).ok()?.value().try_into().ok()
 }
 
 /// Whether the cluster knows that a pod has had the volume, so that it must not start out empty.

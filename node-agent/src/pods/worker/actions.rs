@@ -146,7 +146,8 @@ impl PodWorker {
     async fn start(&mut self, pod: &PodContext, container: String, attempt: u32) {
         let is_awaited = container_of(pod.desired.spec(), &container)
             .is_some_and(|spec| pod.desired.references.are_awaited_by(&spec));
-        if is_awaited || !self.restore_mounts(pod, &RepairRound::default()).await {
+        let is_frozen = self.node.cgroups.was_frozen_since(pod.uid(), std::time::Instant::now());
+        if is_awaited || is_frozen || !self.restore_mounts(pod, &RepairRound::default()).await {
             self.paused = true;
             return;
         }

@@ -14,6 +14,7 @@
 //! root. Statistics are read from files, at a tenth of the cost of querying containerd.
 
 mod files;
+mod freezer;
 mod limits;
 mod repair;
 mod usage;
@@ -35,6 +36,7 @@ pub struct Cgroups {
     root: String,
     unified: bool,
     pod_limits: PodLimits,
+    freezes: freezer::Freezes,
 }
 
 impl Cgroups {
@@ -42,7 +44,13 @@ impl Cgroups {
     pub fn new(root: &str) -> Cgroups {
         let mount = PathBuf::from("/sys/fs/cgroup");
         let unified = mount.join("cgroup.controllers").exists();
-        Cgroups { mount, root: root.trim_matches('/').to_owned(), unified, pod_limits: PodLimits::default() }
+        Cgroups {
+            mount,
+            root: root.trim_matches('/').to_owned(),
+            unified,
+            pod_limits: PodLimits::default(),
+            freezes: freezer::Freezes::default(),
+        }
     }
 
     /// Sets the limits that apply to pods.
@@ -59,7 +67,13 @@ impl Cgroups {
     /// Uses plain directories as cgroups, for tests.
     #[cfg(test)]
     pub(crate) fn at(mount: &Path) -> Cgroups {
-        Cgroups { mount: mount.to_owned(), root: "xebec".to_owned(), unified: true, pod_limits: PodLimits::default() }
+        Cgroups {
+            mount: mount.to_owned(),
+            root: "xebec".to_owned(),
+            unified: true,
+            pod_limits: PodLimits::default(),
+            freezes: freezer::Freezes::default(),
+        }
     }
 
     /// Returns a pod's cgroup path, relative to the hierarchy root.

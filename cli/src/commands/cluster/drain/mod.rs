@@ -5,6 +5,7 @@
 
 mod pod_filter;
 mod removal;
+mod volumes;
 
 use std::collections::BTreeMap;
 
@@ -108,13 +109,19 @@ impl NodePods<'_> {
 async fn drain_node(pods: &NodePods<'_>, arguments: &DrainArguments) -> Result<()> {
     let node_pods = pods.list(arguments.pod_selector.clone()).await?;
     let missing_daemon_sets = pods.missing_daemon_sets(&node_pods).await?;
-    let choice = pod_filter::filter_pods(&node_pods, &missing_daemon_sets, rules(arguments), Timestamp::now());
+    let mut choice = pod_filter::filter_pods(&node_pods, &missing_daemon_sets, rules(arguments), Timestamp::now());
     let errors = choice.errors();
     if !errors.is_empty() {
         bail!("{}", aggregate(&errors));
     }
     if let Some(warnings) = choice.warnings() {
         print::note(&print::escape(&format!("Warning: {warnings}")));
+    }
+    if arguments.move_volumes {
+        volumes::move_all(pods, &node_pods, &choice.to_evict, arguments).await?;
+        // A moved pod's successor may have its name.
+        let remaining = pods.list(None).await?;
+        choice.to_evict.retain(|pod| remaining.iter().any(|other| other["metadata"]["uid"] == pod["metadata"]["uid"]));
     }
     if arguments.nodes.dry_run == DryRun::Client {
         let line = |pod: &&Value| format!("evicting pod {} (dry run)\n", pod_filter::full_name(pod));

@@ -1,6 +1,7 @@
-//! Explains why a PersistentVolumeClaim is not bound.
+//! Explains why a PersistentVolumeClaim is not bound, or needs attention.
 
 use serde_json::Value;
+use xebec_model::provisioning::local_volume::{BACKED_UP, WITHIN_SIZE, problems};
 
 use super::finding::Finding;
 use super::pod_context::{first_line, text};
@@ -18,6 +19,21 @@ const ADVICE: [(&str, &str); 4] = [
         "Create a matching PersistentVolume, or use a StorageClass with dynamic provisioning",
     ),
 ];
+
+/// Finds a problem with the backups, or else the size, of a claim. It keeps no pod from starting.
+pub(super) fn upkeep(claim: &Value) -> Option<Finding> {
+    let problem = problems(&claim["status"])
+        .min_by_key(|problem| problem["type"] != BACKED_UP)
+        .filter(|_| claim["status"]["phase"] == "Bound")?;
+    let advice = match text(problem, "/type") {
+        BACKED_UP => format!("Remove the cause, and run `xebec volume backup {}`", text(claim, "/metadata/name")),
+        WITHIN_SIZE => {
+            "Delete files, or raise spec.resources.requests.storage; `xebec volume list` shows the usage".to_owned()
+        }
+        _ => "The node needs the package quota, and ext4 or XFS with project quotas for its volumes".to_owned(),
+    };
+    Some(Finding::unhealthy(format!("is bound, but {}", first_line(text(problem, "/message"))), advice))
+}
 
 /// Diagnoses a claim. `events` are sorted oldest first and may include events of other objects.
 pub(super) fn explain(claim: &Value, events: &[Value]) -> Finding {

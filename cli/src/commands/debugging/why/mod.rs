@@ -128,7 +128,7 @@ pub(in crate::commands) async fn explain(
         ("", "pods") => {
             Finding { subject: Subject::Pod(object.clone().into()), ..explain_pod(session, kinds, object, logs).await? }
         }
-        ("", "persistentvolumeclaims") => claim::explain(object, &events),
+        ("", "persistentvolumeclaims") => claim::upkeep(object).unwrap_or_else(|| claim::explain(object, &events)),
         ("", "nodes") => conditions::node(object),
         ("networking.k8s.io", "ingresses") => ingress::explain(session, kinds, object, &events, logs).await?,
         _ => rollout::with_rollback(object, explain_by_pods(session, kinds, kind, object, &events, logs).await?),

@@ -6,11 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use xebec_model::value;
-use xebec_proto::v1::Target;
+use xebec_proto::v1::volume_operation::{Action, Revive};
+use xebec_proto::v1::{LocalVolume, Target};
 
 use super::taken::{Taken, uid};
 use super::{recreate, target_of, warnings};
-use crate::client::{Kinds, Session};
+use crate::client::{Kinds, Session, has_code};
 use crate::commands::debugging::why::ignore_forbidden;
 use crate::print;
 
@@ -42,6 +43,8 @@ struct Item {
     revived_owners: Vec<Value>,
     /// A retained volume that still names the old claim.
     volume: Option<Value>,
+    /// A volume that the masters keep for this claim.
+    kept: Option<LocalVolume>,
 }
 
 pub(super) fn is_unfinished(current: &Value, deleted: &Value) -> bool {
@@ -56,7 +59,8 @@ impl Revival {
         let mut revival = Revival { items: Vec::new(), warnings: taken.warnings.into_iter().collect() };
         for deleted in &taken.objects {
             let manifest = recreate::manifest(deleted);
-            let mut item = Item { old_uid: uid(deleted), manifest, revived_owners: Vec::new(), volume: None };
+            let mut item =
+                Item { old_uid: uid(deleted), manifest, revived_owners: Vec::new(), volume: None, kept: None };
             revival.warnings.extend(item.sort_owners(session, kinds, &uids).await?);
             revival.warnings.extend(item.find_volume(session, kinds, deleted).await?);
             revival.warnings.extend(warnings::for_creation(deleted));
@@ -66,7 +70,7 @@ impl Revival {
             revival.items.push(item);
         }
         revival.warnings.extend(warnings::for_managers(&revival.items[0].manifest));
-        if revival.items.iter().all(|item| item.volume.is_none()) {
+        if revival.items.iter().all(|item| item.volume.is_none() && item.kept.is_none()) {
             revival.warnings.insert(warnings::NO_VOLUME_DATA.to_owned());
         }
         Ok(revival)
@@ -161,6 +165,11 @@ impl Item {
         else {
             return Ok(None);
         };
+        self.kept = kept_volume(session, deleted, name).await?;
+        if self.kept.is_some() {
+            self.manifest["spec"]["volumeName"] = name.into();
+            return Ok(None);
+        }
         let target = session.target(kinds.find("persistentvolumes")?, None, name);
         let Some(volume) = ignore_forbidden(session.find(target).await)? else {
             return Ok(Some(format!(
@@ -192,6 +201,10 @@ impl Item {
             let patch = json!({"metadata": metadata, "spec": {"claimRef": {"uid": null, "resourceVersion": null}}});
             session.merge(target(session, kinds, volume)?, &patch, dry_run).await?;
         }
+        if let Some(kept) = self.kept.as_ref().filter(|kept| kept.state == "Deleted" && !dry_run) {
+            let revive = Action::Revive(Revive { claim_uid: kept.claim_uid.clone() });
+            session.in_namespace(&kept.namespace).operate_on_volume(&kept.claim, revive, &mut drop).await?;
+        }
         let target = target(session, kinds, &self.manifest)?;
         let created = session.create(target.clone(), &self.manifest, dry_run).await;
         let Err(error) = created else { return created };
@@ -220,6 +233,20 @@ impl Item {
         let patch = json!({"metadata": {"ownerReferences": owners, "annotations": {UNFINISHED: null}}});
         session.merge(target(session, kinds, &self.manifest)?, &patch, false).await.map(drop)
     }
+}
+
+/// Also finds a volume that an interrupted undo has reserved or bound.
+async fn kept_volume(session: &Session, claim: &Value, name: &str) -> Result<Option<LocalVolume>> {
+    let listed = match session.list_volumes(namespace(claim), print::name(claim)).await {
+        Err(error) if has_code(&error, tonic::Code::Unimplemented) => return Ok(None),
+        listed => ignore_forbidden(listed)?,
+    };
+    let Some(volume) = listed.into_iter().flatten().find(|volume| volume.name == name) else { return Ok(None) };
+    ensure!(
+        volume.claim_uid != uid(claim) || volume.state != "Bound",
+        "volume {name} is not released yet; try again in a moment"
+    );
+    Ok(["Deleted", "Available", "Bound"].contains(&volume.state.as_str()).then_some(volume))
 }
 
 async fn wait_for_kind(session: &Session, resource: &str) -> Result<Kinds> {

@@ -25,7 +25,7 @@ pub(super) fn for_deletion(object: &Value) -> Option<String> {
         "PersistentVolumeClaim" | "PersistentVolume" => "the volume, unless it is retained",
         _ => return None,
     };
-    Some(format!("this also deletes {lost}; {NO_VOLUME_DATA}"))
+    Some(format!("this also deletes {lost}; {NO_VOLUME_DATA} that its StorageClass does not keep"))
 }
 
 pub(super) fn for_managers(object: &Value) -> Vec<String> {

@@ -156,7 +156,8 @@ fn is_changed(copy: &Path, original: &Path) -> bool {
 fn volumes(data_dirs: &[PathBuf], removals: &[PathBuf]) -> usize {
     let all_paths: BTreeSet<PathBuf> =
         data_dirs.iter().flat_map(|directory| entries(&Layout::new(directory).local_volumes())).collect();
-    all_paths.iter().filter(|volume| removals.iter().any(|path| volume.starts_with(path))).count()
+    let is_volume = |path: &&PathBuf| path.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.'));
+    all_paths.iter().filter(is_volume).filter(|volume| removals.iter().any(|path| volume.starts_with(path))).count()
 }
 
 /// Formats the confirmation prompt. `pods` is the number of pods to stop, or `None` if the node stays.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use xebec_kinds::Kind;
 use xebec_model::FieldErrors;
+use xebec_model::storage::TRANSFER;
 use xebec_model::{Object, Status};
 
 use super::ownership::track_ownership;
@@ -18,6 +19,7 @@ use crate::registry::context::{ManagedFieldsOperation, WriteContext};
 use crate::registry::decode::{check_fields, reject_if_invalid};
 use crate::registry::definitions::Definitions;
 use crate::registry::reservations::Reservations;
+use crate::request::User;
 
 pub(crate) struct Pipeline {
     pub(crate) reservations: Arc<Reservations>,
@@ -79,13 +81,26 @@ impl Pipeline {
         self.reservations.allocate(context.target, &mut object, Some(old))?;
         let errors = validate(context.target.kind, |kind| match part {
             Some(part) => kind.validate_part_update(part, &object, old),
-            None => kind.validate_update(&object, old),
+            None => kind.validate_update(&object, relocated_volume(context, &object, old).as_ref().unwrap_or(old)),
         });
         reject_if_invalid(context.target, &errors)?;
         self.builtin_admission.admit(context, Operation::Update, &mut object)?;
         self.dynamic_admission.admit_validating(context, Operation::Update, &object).await?;
         Object::from_value(object)
     }
+}
+
+/// Returns the old volume at the new one's place, if the masters end its move. For all others, the place is immutable.
+fn relocated_volume(context: &WriteContext<'_>, new: &Value, old: &Value) -> Option<Value> {
+    let is_in_transfer = old["kind"] == "PersistentVolume" && old["metadata"]["annotations"][TRANSFER].is_string();
+    if !is_in_transfer || *context.cx.user != User::api_server() {
+        return None;
+    }
+    let mut relocated = old.clone();
+    for field in ["/spec/local", "/spec/nodeAffinity"] {
+        *relocated.pointer_mut(field)? = new.pointer(field)?.clone();
+    }
+    Some(relocated)
 }
 
 /// Validates an object in its storage version. Without a conversion webhook, a custom resource still has the shape of

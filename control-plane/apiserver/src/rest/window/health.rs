@@ -6,6 +6,7 @@ use xebec_kinds::Kind;
 use xebec_model::Object;
 use xebec_model::node::Readiness;
 use xebec_model::pod::Phase;
+use xebec_model::provisioning::local_volume;
 
 /// A deletion that is overdue by this much is stuck.
 const DELETION_MARGIN: SignedDuration = SignedDuration::from_secs(60);
@@ -44,7 +45,7 @@ pub(super) fn is_healthy(kind: &Kind, object: &Value) -> bool {
             let runs = count("active") > 0 && count("ready") >= count("active");
             has("Complete", "True") || has("Suspended", "True") || (runs && !has("Failed", "True"))
         }
-        ("", "persistentvolumeclaims") => status["phase"] == "Bound",
+        ("", "persistentvolumeclaims") => status["phase"] == "Bound" && local_volume::problems(status).next().is_none(),
         ("", "persistentvolumes") => status["phase"] != "Failed",
         ("networking.k8s.io", "ingresses") => status["loadBalancer"]["ingress"][0].is_object(),
         ("discovery.k8s.io", "endpointslices") => object["endpoints"].as_array().is_some_and(|all| !all.is_empty()),

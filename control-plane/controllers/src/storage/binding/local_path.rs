@@ -4,9 +4,9 @@
 //! local-path directory. The node creates the subdirectory when the first pod starts, and removes it once the volume is
 //! deleted. A finalizer retains the object until then. With the reclaim policy `Retain`, no files are removed.
 
-use serde_json::{Value, json};
-use xebec_model::provisioning::StorageClassInfo;
-use xebec_model::storage::{ClaimInfo, LOCAL_PATH, PROVISIONED_BY, SELECTED_NODE, USED};
+use serde_json::json;
+use xebec_model::provisioning::local_path_volume;
+use xebec_model::storage::{ClaimInfo, LOCAL_PATH, SELECTED_NODE};
 
 use super::provision::PROVISIONING_FAILED;
 use super::{event, patch};
@@ -14,22 +14,14 @@ use crate::action::{Action, EventType, Outcome};
 use crate::resource::{ObjectRef, Resource};
 use crate::state::{ClusterState, Entry, VolumeInfo};
 
-const HOSTNAME: &str = "kubernetes.io/hostname";
-
 /// Provisions a volume for a claim on its selected node.
-pub(super) fn provision(
-    state: &ClusterState,
-    entry: &Entry,
-    claim: &ClaimInfo,
-    class: &StorageClassInfo,
-    node: &str,
-) -> Outcome {
+pub(super) fn provision(state: &ClusterState, entry: &Entry, claim: &ClaimInfo, node: &str) -> Outcome {
     let host = state.get(&ObjectRef::cluster(Resource::NODES, node));
-    let directory = host.and_then(|host| host.facts.node()?.local_path.as_deref());
-    let Some((host, directory)) = host.zip(directory) else { return reschedule(entry, claim, node) };
+    let class = state.get(&ObjectRef::cluster(Resource::STORAGE_CLASSES, claim.class_name()));
     let name = format!("pvc-{}", entry.meta().uid);
-    let hostname = host.meta().labels.get(HOSTNAME).map_or(node, String::as_str);
-    let object = volume(&name, entry, claim, class, [node, hostname, directory]);
+    let object =
+        host.zip(class).and_then(|(host, class)| local_path_volume(&name, &entry.object, &class.object, &host.object));
+    let Some(object) = object else { return reschedule(entry, claim, node) };
     let succeeded =
         event(entry, EventType::Normal, "ProvisioningSucceeded", format!("Successfully provisioned volume {name}"));
     let create = Action::Create { resource: Resource::VOLUMES, namespace: String::new(), object };
@@ -45,35 +37,6 @@ fn reschedule(entry: &Entry, claim: &ClaimInfo, node: &str) -> Outcome {
          agent has no local-path directory"
     );
     Outcome::of(vec![clear_node.with_event(event(entry, EventType::Warning, PROVISIONING_FAILED, message))])
-}
-
-fn volume(
-    name: &str,
-    entry: &Entry,
-    claim: &ClaimInfo,
-    class: &StorageClassInfo,
-    [node, hostname, directory]: [&str; 3],
-) -> Value {
-    let ObjectRef { namespace, name: claim_name, .. } = &entry.reference;
-    let mut metadata =
-        json!({"name": name, "annotations": {PROVISIONED_BY: LOCAL_PATH, SELECTED_NODE: node, USED: "false"}});
-    if class.reclaim_policy == "Delete" {
-        metadata["finalizers"] = json!([LOCAL_PATH]);
-    }
-    let on_node = json!({"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [hostname]}]});
-    json!({
-        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata,
-        "spec": {
-            "capacity": {"storage": claim.size.to_string()},
-            "accessModes": claim.modes,
-            "persistentVolumeReclaimPolicy": class.reclaim_policy,
-            "storageClassName": claim.class_name(),
-            "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": &**namespace,
-                "name": &**claim_name, "uid": entry.meta().uid},
-            "local": {"path": format!("{directory}/{name}")},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [on_node]}},
-        },
-    })
 }
 
 /// Keeps the finalizer set while the directory must be deleted with the volume and a node exists to delete it. Returns

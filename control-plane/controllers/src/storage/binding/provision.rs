@@ -53,7 +53,7 @@ pub(super) fn provision(
             let message = format!("{no_volumes} and storage class \"{name}\" has no provisioner");
             waiting(entry, EventType::Normal, "FailedBinding", message)
         }
-        (Some(node), LOCAL_PATH) => local_path::provision(state, entry, claim, class, node),
+        (Some(node), LOCAL_PATH) => local_path::provision(state, entry, claim, node),
         (_, provisioner) => await_external_provisioner(entry, provisioner),
     }
 }

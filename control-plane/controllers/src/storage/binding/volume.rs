@@ -1,6 +1,7 @@
 //! Derives a volume's phase from its claim, and applies its reclaim policy once the claim is deleted.
 
 use serde_json::{Value, json};
+use xebec_model::provisioning::local_volume::kept_until;
 use xebec_model::storage::BOUND_BY_CONTROLLER;
 
 use super::{claim_of, event, local_path, patch, patch_status, usage};
@@ -92,6 +93,8 @@ fn reclaim(entry: &Entry, volume: &VolumeInfo, now: ClockReading) -> Option<Acti
             );
             fail(entry, volume, ("VolumeFailedDelete", message), now)
         }
+        // The leader's volume upkeep deletes it later.
+        ("Delete", Some(_)) if kept_until(&entry.object).is_some() => None,
         ("Delete", Some(_)) if volume.is_local_path() && !entry.is_deleting() => {
             Some(Action::Delete { target: entry.exact_target(), grace_seconds: None, propagation: None })
         }

@@ -308,6 +308,25 @@ fn local_path_volume_is_expanded_and_deleted_with_its_claim() {
 }
 
 #[test]
+fn volume_of_a_deleted_claim_is_kept_while_it_has_the_annotation_of_its_class() {
+    let class = with(local_path_class(), json!({"parameters": {"keepDeletedFor": "1m"}}));
+    let mut cluster = Cluster::of([claim(selected_node("n1")), class, local_path_node("n1")]);
+    let is_deleting = |cluster: &Cluster| {
+        cluster.get(&volume_ref("pvc-uid-of-claim")).unwrap()["metadata"]["deletionTimestamp"].is_string()
+    };
+    cluster.settle();
+    cluster.delete(&claim_ref(), None, None);
+    cluster.settle();
+    assert!(!is_deleting(&cluster));
+    cluster.edit(
+        &volume_ref("pvc-uid-of-claim"),
+        json!({"metadata": {"annotations": {"xebec.dev/keep-deleted-for": null}}}),
+    );
+    cluster.settle();
+    assert!(is_deleting(&cluster));
+}
+
+#[test]
 fn crash_after_any_action_converges_to_the_same_state() {
     let objects = || vec![claim(selected_node("n1")), local_path_class(), local_path_node("n1")];
     let actions = assert_crash_consistent(&[Resource::CLAIMS, Resource::VOLUMES], &objects, &|cluster| {
@@ -483,7 +502,7 @@ fn default_storage_class_is_created_once() {
         Controller::DefaultClass,
         &ObjectRef::cluster(Resource::NAMESPACES, "kube-system"),
         expect![[r#"
-            create storageclasses.storage.k8s.io//local-path {"allowVolumeExpansion":true,"metadata":{"annotations":{"storageclass.kubernetes.io/is-default-class":"true"}},"provisioner":"xebec.dev/local-path","reclaimPolicy":"Delete","volumeBindingMode":"WaitForFirstConsumer"}
+            create storageclasses.storage.k8s.io//local-path {"allowVolumeExpansion":true,"metadata":{"annotations":{"storageclass.kubernetes.io/is-default-class":"true"}},"parameters":{"keepDeletedFor":"24h"},"provisioner":"xebec.dev/local-path","reclaimPolicy":"Delete","volumeBindingMode":"WaitForFirstConsumer"}
             and then patch namespaces/kube-system@2 {"metadata":{"annotations":{"xebec.dev/default-storage-class":"local-path"}}}
         "#]],
     );

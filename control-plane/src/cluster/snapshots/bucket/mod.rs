@@ -6,6 +6,7 @@
 mod address;
 mod connection;
 mod credentials;
+mod files;
 mod s3_error;
 
 use std::io::Write;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::TryStreamExt;
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{Error, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt};
 use xebec_proto::task;
@@ -33,6 +34,7 @@ pub use s3_error::S3Error;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for transferring a whole snapshot.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+const CONCURRENT_LISTINGS: usize = 16;
 /// Bytes per part of a multipart upload. S3 allows 10,000 parts, each at least 5 MiB except the last.
 const PART_BYTES: u64 = 8 << 20;
 
@@ -89,7 +91,8 @@ impl Bucket {
 
     /// Lists the snapshots of all clusters under the prefix, oldest first.
     pub async fn list_all(&self) -> Result<Vec<Address>, SnapshotError> {
-        let found = self.list_prefix(&self.address).await?.into_iter();
+        let found =
+            with_timeout(REQUEST_TIMEOUT, "list", &self.address, self.list_without_volumes()).await?.into_iter();
         let mut named: Vec<(SnapshotName, Address)> = found
             .filter_map(|object| {
                 let name: SnapshotName = object.location.filename()?.parse().ok()?;
@@ -129,6 +132,16 @@ impl Bucket {
 
     fn address_of(&self, snapshot: &SnapshotInfo) -> Address {
         self.address.join(&snapshot.cluster).join(&snapshot.name.to_string())
+    }
+
+    /// Volume backups, in `volumes/ID`, can have millions of objects.
+    async fn list_without_volumes(&self) -> Result<Vec<ObjectMeta>, Error> {
+        let top = self.objects.list_with_delimiter(Some(&self.address.path)).await?;
+        let prefixes = top.common_prefixes.into_iter().filter(|prefix| prefix.filename() != Some("volumes"));
+        let listings: Vec<_> = prefixes.map(|prefix| self.objects.list(Some(&prefix))).collect();
+        let nested: Vec<_> =
+            futures::stream::iter(listings).flatten_unordered(CONCURRENT_LISTINGS).try_collect().boxed().await?;
+        Ok([top.objects, nested].concat())
     }
 
     async fn list_prefix(&self, prefix: &Address) -> Result<Vec<ObjectMeta>, SnapshotError> {
