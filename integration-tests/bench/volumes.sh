@@ -2,7 +2,7 @@
 # Compares `xebec volume` with plain restic and rsync: volumes.sh DIRECTORY FILES:KIB...
 #
 # Needs root, and a cluster on this machine whose --volume-backup-dir is DIRECTORY and whose nodes are w1 and w2.
-# Each FILES:KIB is a volume of random data, to which a pod appends a line ten times a second.
+# Each FILES:KIB is a volume of random data, in which a pod appends to a log and changes one other file ten times a second.
 set -euo pipefail
 scratch=$(mktemp -d "$1/plain.XXXXXX")
 shift
@@ -42,7 +42,7 @@ start_writer() {
 {apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
   volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Ti}}}}],
   template: {metadata: {labels: {app: db}}, spec: {containers: [{name: db, image: "localhost/busybox:1",
-    command: [sh, -c, "trap exit TERM; while sleep 0.1; do cut -d' ' -f1 /proc/uptime >>/data/log; done"],
+    command: [sh, -c, "trap exit TERM; while sleep 0.1; do cut -d' ' -f1 /proc/uptime >>/data/log; date 1<>/data/hot; done"],
     volumeMounts: [{name: data, mountPath: /data}]}]}}}}
 END
     x rollout status statefulset/db
@@ -50,6 +50,7 @@ END
 }
 
 x create namespace volume-bench >/dev/null
+x annotate namespace volume-bench xebec.dev/backup-max-freeze=1h >/dev/null
 for shape in "$@"; do
     files=${shape%:*} size=${shape#*:}
     echo "$files files of $size KiB"
@@ -59,6 +60,7 @@ for shape in "$@"; do
         mkdir "$data/$left"
         head -c $(((left < 1000 ? left : 1000) * size))K /dev/urandom | split -a 3 -b "${size}K" - "$data/$left/"
     done
+    mv "$data/$files/aaa" "$data/hot"
 
     restic init -q >/dev/null
     measure 'restic backup' restic backup -q "$data"

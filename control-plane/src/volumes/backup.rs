@@ -51,11 +51,15 @@ impl Volumes {
         let keep = policy.keep().map_err(Status::failed_precondition)?;
         let max_freeze = policy.max_freeze_seconds().map_err(Status::failed_precondition)?;
         if site.is_lost().await? {
-            return Err(Status::failed_precondition(format!("the volume's data is not on node {}", site.node)));
+            return Err(Status::failed_precondition(format!(
+                "the volume is lost: node {} is gone, or lacks its directory",
+                site.node
+            )));
         }
         let store = self.backup_store().await?;
         let earlier = store.records(&reference.namespace, &reference.name).await?;
         let mut backup = BackupRecord {
+            cluster: self.store.status().cluster_id,
             namespace: reference.namespace.clone(),
             namespace_uid: self.namespace_uid(&reference.namespace),
             claim: reference.name.clone(),
@@ -65,7 +69,7 @@ impl Volumes {
             manifest: manifest(&claim),
             ..BackupRecord::default()
         };
-        let parent = earlier.iter().rfind(|other| other.volume == backup.volume);
+        let parent = earlier.iter().rfind(|other| other.volume == backup.volume && other.cluster == backup.cluster);
         let (frozen, checked) = take(site, &store, &mut backup, parent, max_freeze).await?;
         self.report_success(reference, BACKED_UP, Some(backup.taken)).await;
         site.progress.is_finishing.store(false, Relaxed);
@@ -205,11 +209,20 @@ async fn maintain(site: Site<'_>, repository: &Arc<Repository>, what: Maintenanc
     site.restic(Step::Maintenance(what.into()), repository, access).await.map(drop)
 }
 
-/// Manual backups push out no scheduled ones, and those of a new, empty volume none of its predecessor's.
+/// Manual backups push out no scheduled ones, and those of a new, empty volume none of its predecessor's. Only this
+/// cluster's backups count towards `keep`.
 fn expired<'a>(earlier: &'a [BackupRecord], new: &BackupRecord, keep: usize) -> Vec<&'a BackupRecord> {
     let alike =
         earlier.iter().rev().filter(|other| other.volume == new.volume && other.is_scheduled == new.is_scheduled);
-    alike.skip(keep.saturating_sub(1)).collect()
+    let mut kept = 1;
+    let mut expired = Vec::new();
+    for other in alike {
+        if kept >= keep {
+            expired.push(other);
+        }
+        kept += usize::from(other.cluster == new.cluster);
+    }
+    expired
 }
 
 /// Records are not encrypted, so they get only the annotations that helm and backups need.
@@ -239,5 +252,7 @@ mod tests {
         let expired =
             |keep| Vec::from_iter(expired(&earlier, &backup((5, "new", true)), keep).iter().map(|old| old.sequence));
         assert_eq!([1, 2, 3].map(expired), [vec![4, 2], vec![2], vec![]]);
+        let of_a_test = BackupRecord { cluster: "test".into(), ..backup((5, "new", true)) };
+        assert!(super::expired(&earlier, &of_a_test, 2).is_empty());
     }
 }

@@ -85,9 +85,10 @@ impl Volumes {
         progress.begin(format!("Restoring {} to node {}", size(backup.bytes), new.node));
         let stage = Step::Stage(Stage { snapshot: backup.snapshot.clone(), needed_bytes: backup.bytes });
         let digest = new.restic(stage, &store.repository(namespace, &backup.claim), Access::Read).await?.digest;
-        progress.begin("Switching to the restored data");
+        progress.begin("Waiting for the claim's old pods to be gone");
         handover.stop_pods().await?;
         check_overwrite(old, request).await?;
+        progress.begin("Switching to the restored data");
         progress.is_finishing.store(true, Relaxed);
         let mut notes = new.displace(Step::Publish(Publish { digest, overwrite: request.overwrite })).await?;
         handover.commit(&volume).await?;
@@ -142,6 +143,14 @@ impl Volumes {
             let which = if request.backup.is_empty() { String::new() } else { format!(" {:?}", request.backup) };
             Status::not_found(format!("claim {source} has no backup{which}; see `xebec volume list --backups`"))
         })?;
+        let cluster = self.store.status().cluster_id;
+        if let Some(own) = backups.iter().rfind(|other| other.cluster == cluster && newest.cluster != cluster) {
+            return Err(Status::failed_precondition(format!(
+                "another cluster took the newest backup of claim {source}: choose --backup {} of this one, or --backup {}",
+                own.name(),
+                newest.name()
+            )));
+        }
         // A claim that came back empty may have been backed up before anybody noticed.
         match backups
             .iter()

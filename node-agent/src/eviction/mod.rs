@@ -114,7 +114,7 @@ impl Evictor {
         shortages.retain(|shortage| shortage.is_due && DISK_SIGNALS.contains(&shortage.signal));
         let persists = |signal: &Signal, _: &mut DiskShortage| shortages.iter().any(|other| other.signal == *signal);
         self.disk_shortages.lock().expect("the shortages lock is not poisoned").retain(persists);
-        if !shortages.is_empty() && !self.pods.volume_tasks.expects_relief() {
+        if !self.pods.volume_tasks.expects_relief() && !shortages.is_empty() {
             let disk = shortages.iter().filter(|shortage| shortage.signal == Signal::Disk);
             self.images.ensure_free_space(disk.map(|shortage| shortage.wanted).max().unwrap_or(0)).await;
             self.relieve_pressure(&DISK_SIGNALS, &self.current_shortages()).await;

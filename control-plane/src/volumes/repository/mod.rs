@@ -43,6 +43,9 @@ pub struct VolumeBackupConfig {
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BackupRecord {
+    /// A cluster that was restored for a test has the same volumes, under another ID.
+    #[serde(default)]
+    pub(super) cluster: String,
     pub(super) namespace: String,
     pub(super) namespace_uid: String,
     pub(super) claim: String,

@@ -16,6 +16,14 @@ use crate::volumes::{has_entries, quota};
 /// The leader repeats its offer every 10 s.
 const OFFER_LIFETIME: Duration = Duration::from_secs(25);
 const CLEAN_UP_WAIT: Duration = Duration::from_secs(20);
+const MAX_RELIEF_WAIT: Duration = Duration::from_secs(120);
+
+/// The leader's offer to delete kept volumes.
+#[derive(Default)]
+pub(super) struct Relief {
+    offered: Option<Instant>,
+    awaited: Option<Instant>,
+}
 
 impl VolumeTasks {
     pub(super) async fn inspect(&self, request: Inspect) -> io::Result<VolumeTaskReport> {
@@ -53,7 +61,7 @@ impl VolumeTasks {
         report.free_bytes = blocking(move || storage.space()).await.map_or(0, |(free, _)| free);
         let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
         if request.can_free_space && device(&self.node.layout.local_volumes()) == device(&self.node.config.data_dir) {
-            *self.relief_offered.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            self.relief.lock().unwrap_or_else(PoisonError::into_inner).offered = Some(Instant::now());
         }
         if request.can_free_space {
             let storage = self.storage.clone();
@@ -72,8 +80,10 @@ impl VolumeTasks {
 
     /// Whether the leader is about to delete the kept volume of a deleted claim.
     pub(crate) fn expects_relief(&self) -> bool {
-        let offered = *self.relief_offered.lock().unwrap_or_else(PoisonError::into_inner);
-        offered.is_some_and(|offered| offered.elapsed() < OFFER_LIFETIME)
-            && self.storage.space().is_ok_and(|(_, is_short)| is_short)
+        let mut relief = self.relief.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_offered = relief.offered.is_some_and(|offered| offered.elapsed() < OFFER_LIFETIME);
+        let is_awaited = is_offered && self.storage.space().is_ok_and(|(_, is_short)| is_short);
+        relief.awaited = is_awaited.then(|| relief.awaited.unwrap_or_else(Instant::now));
+        relief.awaited.is_some_and(|since| since.elapsed() < MAX_RELIEF_WAIT)
     }
 }

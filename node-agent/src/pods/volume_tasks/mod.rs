@@ -32,20 +32,13 @@ pub(crate) struct VolumeTasks {
     sizes: SizeCache,
     /// By pod UID: the backups of a pod's volumes take turns.
     quiescing: Arc<KeyedLocks>,
-    /// When the leader last offered to delete a kept volume.
-    relief_offered: Arc<Mutex<Option<Instant>>>,
+    relief: Arc<Mutex<inspect::Relief>>,
 }
 
 impl VolumeTasks {
     pub(super) fn new(node: Arc<Node>) -> VolumeTasks {
         let storage = Storage::new(node.layout.local_volumes(), node.config.eviction.clone());
-        VolumeTasks {
-            node,
-            storage,
-            sizes: SizeCache::default(),
-            quiescing: Arc::default(),
-            relief_offered: Arc::default(),
-        }
+        VolumeTasks { node, storage, sizes: SizeCache::default(), quiescing: Arc::default(), relief: Arc::default() }
     }
 
     async fn run(&self, pods: &Pods, task: VolumeTask, tunnel: Tunnel) -> io::Result<VolumeTaskReport> {
