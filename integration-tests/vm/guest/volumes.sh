@@ -66,4 +66,6 @@ new_machine_recovers_from_the_backups() {
     eventually prints kept in_db cat /data/note
 }
 
-size_is_enforced_on_xfs() { size_is_enforced 20; }
+size_is_enforced_on_xfs() {
+    size_is_enforced 20
+}

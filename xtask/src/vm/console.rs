@@ -50,7 +50,10 @@ pub(super) fn passed(console: &str, check: &str, is_running: bool) -> Result<()>
 mod tests {
     use super::*;
 
-    const FUNCTIONS: &str = include_str!("../../../integration-tests/vm/guest/checks.sh");
+    const FUNCTIONS: &str = concat!(
+        include_str!("../../../integration-tests/vm/guest/checks.sh"),
+        include_str!("../../../integration-tests/vm/guest/volumes.sh")
+    );
 
     /// Returns the error message and whether the error is permanent.
     fn error(console: &str, is_running: bool) -> (String, bool) {
@@ -81,9 +84,12 @@ mod tests {
     }
 
     #[test]
-    fn every_listed_check_is_a_function_of_one_of_three_boots() {
+    fn every_listed_check_is_a_function_of_one_of_four_boots() {
         let boots = boots();
-        assert_eq!(boots.iter().map(|boot| boot.name).collect::<Vec<_>>(), ["install", "reboot", "power-cut"]);
+        assert_eq!(
+            boots.iter().map(|boot| boot.name).collect::<Vec<_>>(),
+            ["install", "reboot", "power-cut", "volumes"]
+        );
         let checks: Vec<&str> = boots.into_iter().flat_map(|boot| boot.checks).collect();
         assert_eq!(checks.len(), CHECKS.lines().count());
         for check in checks {
