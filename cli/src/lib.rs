@@ -66,8 +66,14 @@ pub fn main() -> ExitCode {
             return ExitCode::from(USAGE_EXIT_CODE);
         }
     };
-    let arguments = match Arguments::try_parse_from(argv) {
+    let arguments = match Arguments::try_parse_from(&argv) {
         Ok(arguments) => arguments.resolve_user_flag(),
+        Err(error)
+            if [ErrorKind::DisplayHelp, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand]
+                .contains(&error.kind()) =>
+        {
+            args::help::command().try_get_matches_from(argv).err().unwrap_or(error).exit()
+        }
         Err(error) => return handle_parse_error(error),
     };
     let must_complete = must_run_to_completion(&arguments.command);

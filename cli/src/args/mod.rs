@@ -16,6 +16,7 @@ pub(crate) mod deploy;
 mod discovery;
 #[cfg(test)]
 mod doc_examples;
+pub(crate) mod help;
 mod hints;
 mod kubectl;
 pub(crate) mod machine;
@@ -92,7 +93,6 @@ pub(crate) use machine::install::{
 };
 pub(crate) use values::file_mode::FileMode;
 pub(crate) use values::format::{Column, Format};
-pub(crate) use values::moment::parse_age;
 pub(crate) use values::span::{Millis, Span};
 
 /// A Kubernetes-style cluster in one binary: three masters, one token, no etcd.

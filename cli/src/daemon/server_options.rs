@@ -12,7 +12,7 @@ use xebec_model::Quantity;
 use xebec_model::names::non_special_ip;
 use xebec_proto::endpoint::{Endpoint, bracket_ipv6};
 
-use crate::args::{ServerArguments, parse_age};
+use crate::args::{ServerArguments, Span};
 use crate::install::Role;
 use crate::settings::{self, SettingsError};
 
@@ -109,7 +109,7 @@ fn history(settings: &ServerArguments) -> Result<HistoryConfig, SettingsError> {
             bytes.ok_or_else(|| invalid("history-size", text, "a size of at least 32Mi, such as 4Gi, or `off`"))?;
     }
     if let Some(text) = &settings.history_retention {
-        let retention = parse_age(text).filter(|age| !age.is_zero());
+        let retention = text.parse().ok().map(|Span(age)| age).filter(|age| !age.is_zero());
         config.retention =
             retention.ok_or_else(|| invalid("history-retention", text, "a duration such as 12h or 90d"))?;
     }

@@ -1,10 +1,8 @@
 //! Arguments of `xebec user`.
 
-use std::time::Duration;
-
 use clap::Subcommand;
 
-use crate::args::{Span, StatusArguments, parse_age};
+use crate::args::{Span, StatusArguments};
 
 /// `xebec user …`
 #[derive(Debug, Subcommand)]
@@ -19,8 +17,8 @@ pub(crate) enum UserCommand {
         #[arg(long)]
         role: String,
         /// How long the kubeconfig is valid, such as 8h or 30d
-        #[arg(long, default_value = "90d", value_name = "DURATION", value_parser = parse_ttl)]
-        ttl: Duration,
+        #[arg(long, default_value = "90d", value_name = "DURATION")]
+        ttl: Span,
     },
     /// List users and their last use; with -n, only those of that namespace
     List(StatusArguments),
@@ -29,9 +27,4 @@ pub(crate) enum UserCommand {
         /// User name
         name: String,
     },
-}
-
-fn parse_ttl(text: &str) -> Result<Duration, &'static str> {
-    let ttl = parse_age(text).or_else(|| Some(text.parse::<Span>().ok()?.0));
-    ttl.ok_or("expected a number and a unit, such as 30m, 8h or 30d")
 }

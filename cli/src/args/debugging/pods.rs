@@ -56,7 +56,7 @@ pub(crate) struct LogsArguments {
     #[arg(long, value_name = "DURATION")]
     pub(crate) since: Option<Span>,
     /// Only print logs after this time: 2026-01-01T00:00:00Z
-    #[arg(long, value_name = "TIMESTAMP", conflicts_with = "since")]
+    #[arg(long, value_name = "TIMESTAMP", conflicts_with = "since", value_parser = crate::args::values::moment::parse_any_time)]
     pub(crate) since_time: Option<jiff::Timestamp>,
     /// Maximum number of bytes to print per container
     #[arg(long, value_name = "BYTES")]

@@ -1,18 +1,13 @@
-//! Parses a moment in the past: `10:32`, `-15m`, `2026-03-01 10:32`, or a revision.
+//! Parses a moment in the past: `10:32`, `15m ago`, `yesterday`, `2026-03-01 10:32`, or a revision.
 
-use std::time::Duration;
-
+use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned, civil};
 use xebec_proto::v1::read_at_request::Moment;
 
-const EXPECTED_TIME: &str = "expected an age such as 15m or 2d, or a time such as 10:32 or \"2026-03-01 10:32\"";
+use super::span::Span;
 
-/// Parses a duration that may have days, such as `30d` or `1d12h`.
-pub(crate) fn parse_age(text: &str) -> Option<Duration> {
-    // jiff would take the time of day 10:32:05 for a duration.
-    let span: jiff::Span = text.parse().ok().filter(|_| !text.contains(':'))?;
-    span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
-}
+const EXPECTED_TIME: &str =
+    "expected an age such as 15m or 2d, or a time such as 10:32, yesterday or \"2026-03-01 10:32\"";
 
 pub(crate) fn parse_moment(text: &str) -> Result<Moment, String> {
     match text.parse() {
@@ -21,9 +16,14 @@ pub(crate) fn parse_moment(text: &str) -> Result<Moment, String> {
     }
 }
 
+/// Also accepts a future time, as kubectl does.
+pub(crate) fn parse_any_time(text: &str) -> Result<Timestamp, &'static str> {
+    resolve(text.trim(), &Zoned::now()).ok_or(EXPECTED_TIME)
+}
+
 pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
+    let time = parse_any_time(text)?;
     let now = Zoned::now();
-    let time = resolve(text.trim(), &now).ok_or(EXPECTED_TIME)?;
     if time > now.timestamp() {
         return Err(format!("that is in the future; it is now {}", now.strftime("%F %T %Z")));
     }
@@ -32,15 +32,36 @@ pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
 
 /// Times without an offset are in the zone of `now`. A time of day is the last such time.
 fn resolve(text: &str, now: &Zoned) -> Option<Timestamp> {
-    if let Some(age) = parse_age(text.strip_prefix('-').unwrap_or(text)) {
+    // jiff would take the time of day 10:32:05 for a duration.
+    let age = text.strip_prefix('-').or(text.strip_suffix(" ago")).unwrap_or(text);
+    if let Some(Span(age)) = age.parse().ok().filter(|_| !text.contains(':')) {
         return now.timestamp().checked_sub(age).ok();
     }
+    if let Some((time, zone)) = text.rsplit_once(' ').filter(|(_, zone)| zone.starts_with(char::is_alphabetic)) {
+        // An abbreviation is ambiguous, unless it is that of the local zone.
+        let now = if zone.eq_ignore_ascii_case("UTC") { now.with_time_zone(TimeZone::UTC) } else { now.clone() };
+        let is_in_zone =
+            |time: &Timestamp| now.time_zone().to_offset_info(*time).abbreviation().eq_ignore_ascii_case(zone);
+        return resolve_in_zone(time, &now).filter(is_in_zone);
+    }
+    resolve_in_zone(text, now)
+}
+
+fn resolve_in_zone(text: &str, now: &Zoned) -> Option<Timestamp> {
     let local = |time: civil::DateTime| now.time_zone().to_timestamp(time).ok();
-    let of_day = ["%H:%M", "%H:%M:%S%.f"].into_iter().find_map(|format| civil::Time::strptime(format, text).ok());
-    match of_day {
+    let of_day =
+        |text| ["%H:%M", "%H:%M:%S%.f"].into_iter().find_map(|format| civil::Time::strptime(format, text).ok());
+    let (day, time) = text.split_once(' ').unwrap_or((text, "0:00"));
+    for (name, date) in [("today", now.date()), ("yesterday", now.date().yesterday().ok()?)] {
+        if day.eq_ignore_ascii_case(name) {
+            return local(date.to_datetime(of_day(time)?));
+        }
+    }
+    match of_day(text) {
         Some(time) if time <= now.time() => local(now.date().to_datetime(time)),
         Some(time) => local(now.date().yesterday().ok()?.to_datetime(time)),
-        None => text.parse().ok().or_else(|| local(text.parse().ok()?)),
+        // Zones without an abbreviation are printed as in `10:32:00 +04`.
+        None => text.replace(" +", "+").replace(" -", "-").parse().ok().or_else(|| local(text.parse().ok()?)),
     }
 }
 
@@ -54,6 +75,12 @@ mod tests {
         for (text, expected) in [
             ("-15m", "2030-01-02T09:45:00Z"),
             ("1d2h", "2030-01-01T08:00:00Z"),
+            ("1m ago", "2030-01-02T09:59:00Z"),
+            ("2 days ago", "2029-12-31T10:00:00Z"),
+            ("yesterday", "2029-12-31T22:00:00Z"),
+            ("Yesterday 9:32", "2030-01-01T07:32:00Z"),
+            ("2030-01-01 20:05:00 UTC", "2030-01-01T20:05:00Z"),
+            ("2030-01-01 20:05:00 -03", "2030-01-01T23:05:00Z"),
             ("9:32", "2030-01-02T07:32:00Z"),
             ("23:00:05", "2030-01-01T21:00:05Z"),
             ("2030-01-01 10:32", "2030-01-01T08:32:00Z"),
@@ -62,7 +89,7 @@ mod tests {
         ] {
             assert_eq!(resolve(text, &now).unwrap().to_string(), expected, "{text}");
         }
-        for text in ["", "12", "-5", "25:00", "--5m", "99999999999d", "soon"] {
+        for text in ["", "12", "-5", "25:00", "--5m", "99999999999d", "soon", "yesterday noon", "9:32 PST", "-1m ago"] {
             assert_eq!(resolve(text, &now), None, "{text}");
         }
     }

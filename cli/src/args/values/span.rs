@@ -1,4 +1,4 @@
-//! Parses durations in flags and config files: `250ms`, `30s`, `1h30m`.
+//! Parses durations in flags and config files: `250ms`, `30s`, `1h30m`, `30d`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Span(pub(crate) Duration);
 
 #[derive(Debug, thiserror::Error)]
-#[error("invalid duration {0:?}: expected a number and a unit, such as 250ms, 30s, 5m or 24h")]
+#[error("invalid duration {0:?}: expected a number and a unit, such as 250ms, 30s, 5m, 24h or 30d")]
 pub(crate) struct SpanError(String);
 
 impl FromStr for Span {
@@ -20,7 +20,8 @@ impl FromStr for Span {
 
     fn from_str(text: &str) -> Result<Span, SpanError> {
         let text = if text == "0" { "0s" } else { text }; // Go accepts "0" without a unit.
-        let parsed = text.parse::<jiff::SignedDuration>().ok();
+        let with_days = || text.parse::<jiff::Span>().ok()?.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok();
+        let parsed = text.parse::<jiff::SignedDuration>().ok().or_else(with_days);
         let duration = parsed.and_then(|signed| Duration::try_from(signed).ok());
         duration.map(Span).ok_or_else(|| SpanError(text.to_owned()))
     }
@@ -94,10 +95,18 @@ mod tests {
 
     #[test]
     fn parses_durations_with_units() {
-        for (text, millis) in [("0", 0), ("250ms", 250), ("30s", 30_000), ("1h30m", 5_400_000), ("24h", 86_400_000)] {
+        for (text, millis) in [
+            ("0", 0),
+            ("250ms", 250),
+            ("30s", 30_000),
+            ("1h30m", 5_400_000),
+            ("24h", 86_400_000),
+            ("1d12h", 129_600_000),
+            ("2 weeks", 1_209_600_000),
+        ] {
             assert_eq!(text.parse::<Span>().expect(text).0, Duration::from_millis(millis));
         }
-        for text in ["", "5", "-3s", "soon"] {
+        for text in ["", "5", "-3s", "-1d", "1 month", "soon"] {
             assert!(text.parse::<Span>().is_err(), "{text:?}");
         }
     }

@@ -17,7 +17,7 @@ pub(crate) async fn run(connection: &Connection, command: UserCommand) -> Result
     let session = Session::open(connection).await?;
     match command {
         UserCommand::Add { name, role, ttl } => {
-            add(&session, AddUserRequest { name, role, namespace, ttl_seconds: ttl.as_secs() }).await
+            add(&session, AddUserRequest { name, role, namespace, ttl_seconds: ttl.0.as_secs() }).await
         }
         UserCommand::List(arguments) => list(&session, namespace, arguments.output).await,
         UserCommand::Revoke { name } => {
